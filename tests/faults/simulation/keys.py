@@ -130,8 +130,7 @@ class Simulation:
             steps._begin_move,
             extent_cache.ExtentCache.read,
         )
-        read_extent, after = extents.read_extent, extent_cache._after
-        with_rows = key_map.TableMaps._with_rows
+        read_extent, with_rows = extents.read_extent, key_map.TableMaps._with_rows
 
         def interleaved(*arguments):
             self._interleave_statements()
@@ -169,6 +168,28 @@ class Simulation:
             if self._random.random() < 0.8:
                 store.extents.fill()
 
+        waits = (shared.pins._changed, store.memtable._unpinned, store.mutex._admission)
+        with ExitStack() as stack:
+            for replaced in (
+                (key_map, "SMALL_ROWS", 1),
+                (key_map, "_MAX_ENTRIES_PER_ROW", 0),
+                (key_map.TableMaps, "_with_rows", scan_before_commits),
+                (overlay_costs, "MIN_SLOW_S", math.inf),
+                (steps, "_begin_move", interleaved),
+                (extent_cache.ExtentCache, "read", read_after_move),
+                (extent_cache, "QUERY_COST", self._random.choice((10**6, 10**9, 10**9))),
+                (store.extents, "on_due", fill_sometimes),
+                (extents, "read_extent", copy_before_commits),
+                *((one, "wait", _cancel) for one in waits),
+                *self._planted(),
+            ):
+                stack.enter_context(patch.object(*replaced))
+            yield
+
+    def _planted(self):
+        """Return the (object, attribute, value) of each replacement that injects the run's bug."""
+        shared, store, after = self._shared, self._store, extent_cache._after
+
         def ignoring(**ignored):
             return [(extent_cache, "_after", lambda commit, *rest: after(replace(commit, **ignored), *rest))]
 
@@ -190,23 +211,7 @@ class Simulation:
             Bug.KEEPS_STAGED_WRITES: [(shared.staged, "discard", lambda *_: None)],
             Bug.FLUSHES_DURING_MOVE: [(store.memtable, "pinned", nullcontext)],
         }
-        waits = (shared.pins._changed, store.memtable._unpinned, store.mutex._admission)
-        with ExitStack() as stack:
-            for replaced in (
-                (key_map, "SMALL_ROWS", 1),
-                (key_map, "_MAX_ENTRIES_PER_ROW", 0),
-                (key_map.TableMaps, "_with_rows", scan_before_commits),
-                (overlay_costs, "MIN_SLOW_S", math.inf),
-                (steps, "_begin_move", interleaved),
-                (extent_cache.ExtentCache, "read", read_after_move),
-                (extent_cache, "QUERY_COST", self._random.choice((10**6, 10**9, 10**9))),
-                (store.extents, "on_due", fill_sometimes),
-                (extents, "read_extent", copy_before_commits),
-                *((one, "wait", _cancel) for one in waits),
-                *planted.get(self._bug, ()),
-            ):
-                stack.enter_context(patch.object(*replaced))
-            yield
+        return planted.get(self._bug, ())
 
     @property
     def _is_flushing(self):
