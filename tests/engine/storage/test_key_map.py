@@ -13,6 +13,7 @@ from duckraft.engine.errors import Error
 from duckraft.engine.storage import hash_runs, key_map
 from duckraft.engine.storage.compaction import service
 from tests.engine.gateway.support import error_of, rows
+from tests.support.configurations.groups import with_groups
 from tests.support.waiting import until
 
 SETUP = (
@@ -139,11 +140,16 @@ def test_a_snapshot_finds_a_row_that_was_deleted_before_the_map_was_built(databa
     assert rows(reader, "SELECT id FROM t WHERE tag = '7' ORDER BY id") == [(14,), (15,)]
 
 
+def stores_of(database):
+    """Return the shards of a database and of its groups."""
+    return [store for one in with_groups(database) for store in one.gateway.transactions.stores.values()]
+
+
 def entries(database):
     """Return the number of entries in the maps of table `t`, on all shards, after a flush."""
-    for store in database.gateway.transactions.stores.values():
+    for store in stores_of(database):
         store.memtable.flush()
-    tables = (store.key_maps.of(("main", "t")) for store in database.gateway.transactions.stores.values())
+    tables = (store.key_maps.of(("main", "t")) for store in stores_of(database))
     maps = [table.current(key) for table in filter(None, tables) for key in table.keys]
     return sum(sum(known.runs.entry_counts().values()) for known in maps)
 
@@ -164,18 +170,28 @@ def test_maps_shrink_to_their_table_in_the_background(tmp_path, monkeypatch):
         assert error_of(session, "INSERT INTO t (id) SELECT 7").sqlstate == "23505"
 
 
+@pytest.mark.sql
 def test_a_snapshot_finds_a_row_whose_entry_was_pruned(database, monkeypatch):
-    database.gateway.compactor.close()
     monkeypatch.setattr(key_map, "_MAX_ENTRIES_PER_ROW", 0)
     fill(reader := database.session())
     assert entries(database) == 2 * 400
     reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
     rows(reader, "SELECT sum(v) FROM t")
     database.session().execute("DELETE FROM t WHERE id + 0 = 14")
-    for store in database.gateway.transactions.stores.values():
+    for store in stores_of(database):
         store.key_maps.prune()
     assert entries(database) == 2 * 399
     assert rows(reader, "SELECT id FROM t WHERE tag = '7' ORDER BY id") == [(14,), (15,)]
+
+
+@pytest.mark.sql
+def test_vacuum_shrinks_the_maps(database):
+    fill(session := database.session())
+    assert entries(database) == 2 * 400
+    session.execute("DELETE FROM t WHERE id < 300")
+    session.execute("VACUUM t")
+    assert entries(database) == 2 * 100
+    assert error_of(session, "INSERT INTO t (id) SELECT 307").sqlstate == "23505"
 
 
 def test_a_map_that_is_pruned_during_a_commit_has_the_moved_rows(tmp_path, monkeypatch):
