@@ -14,6 +14,7 @@ from duckraft.engine.storage import hash_runs, key_map
 from duckraft.engine.storage.compaction import service
 from tests.engine.gateway.support import error_of, rows
 from tests.support.configurations.groups import with_groups
+from tests.support.pending_rows import flush
 from tests.support.waiting import until
 
 SETUP = (
@@ -147,8 +148,7 @@ def stores_of(database):
 
 def entries(database):
     """Return the number of entries in the maps of table `t`, on all shards, after a flush."""
-    for store in stores_of(database):
-        store.memtable.flush()
+    flush(database)
     tables = (store.key_maps.of(("main", "t")) for store in stores_of(database))
     maps = [table.current(key) for table in filter(None, tables) for key in table.keys]
     return sum(sum(known.runs.entry_counts().values()) for known in maps)
