@@ -61,7 +61,7 @@ class Ticket(NamedTuple):
 class Execute:
     """Run one statement. With `references`, it is autocommit, and commits only if each `LockReferenced` succeeds.
 
-    `encoding` asks for an `EncodedResult` in the client's format. Earlier releases ignore it and `ticket`.
+    `encoding` asks for an `EncodedResult` in the client's format. Earlier releases ignore it, `ticket` and `checked`.
     """
 
     sql: str
@@ -71,7 +71,7 @@ class Execute:
     ticket: Ticket | None = None
     encoding: str = ""
     checked: str = ""
-    """This comes from `StageBatch`."""
+    """If the uploaded rows are the finished source of a change batch, this is a digest of what they satisfy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,17 +79,19 @@ class StageBatch:
     """Run a write of the uploaded rows as a change batch, and `LockReferenced` for each of `references`.
 
     It fails rather than wait long for a lock. With a `name`, it then records the decision to commit if the group
-    `decides`, and otherwise prepares the transaction.
+    `decides`, and otherwise prepares the transaction. `checked` is as in `Execute`.
+
+    With the hint `EXECUTIONS`, the result has the positions of the uploaded rows that have changed nothing. Earlier
+    releases ignore that hint.
     """
 
     sql: str
     parameters: Parameters
     checked: str
-    """If the rows are whole and have their columns' types, this is a digest of the constraints that they satisfy."""
     references: tuple[bytes, ...] = ()
     name: str = ""
     decides: bool = False
-    hints: ClassVar[Hint] = Hint.OPTIONAL_ROWS
+    hints: Hint = Hint.OPTIONAL_ROWS
 
 
 class _Plain:

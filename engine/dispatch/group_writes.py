@@ -18,12 +18,14 @@ from ..node_requests import (
     Begin,
     End,
     Execute,
+    Hint,
     LockReferenced,
     Prepare,
     StageBatch,
 )
 from ..parser.isolation import Isolation
 from ..tasks import Task
+from ..types import Column
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -56,6 +58,8 @@ def stage_batch(
     write = Execute(request.sql, request.parameters, request.hints, checked=request.checked)
     with context.connections.transactions.waiting_at_most(_STAGING_WAIT_S):
         result = yield from submit([write], None, rows)
+        if Hint.EXECUTIONS in request.hints:
+            result = _skipped_rows(result)
         is_staged = result.tag != NO_BATCH and (yield from _hold(submit, request.references))
     if is_staged and request.name:
         last = Execute(DECISION, [request.name, True]) if request.decides else Prepare(request.name)
@@ -63,6 +67,12 @@ def stage_batch(
     if not is_staged:
         raise SerializationError("the replication group has declined a change batch")
     return result
+
+
+def _skipped_rows(counts: Result) -> Result:
+    """Replace the row count of each execution by the positions of those that have none, which are usually few."""
+    skipped = [(at,) for at, (count,) in enumerate(counts.fetchall()) if not count]
+    return Result([Column("position", "BIGINT")], counts.tag, rows=skipped, rowcount=counts.rowcount)
 
 
 def _hold(submit: Submit, references: Sequence[bytes]) -> Task[bool]:

@@ -32,6 +32,8 @@ def encode(batch: Sequence[Request]) -> dict[str, Any]:
     fields: dict[str, Any] = {"requests": [*map(_encode, batch)]}
     if type(last := batch[-1]) is Execute and (last.ticket or last.encoding):
         fields |= {"ticket": last.ticket, "encoding": last.encoding}
+    if type(last) is Execute and last.checked:
+        fields["checked"] = last.checked
     return fields
 
 
@@ -67,6 +69,8 @@ def decode(line: bytes) -> requests.Request | None:
         return requests.Malformed(error, fields["id"])
     if "ticket" in fields and type(last := batch[-1]) is Execute:
         last.ticket, last.encoding = fields["ticket"] and Ticket(*fields["ticket"]), fields["encoding"]
+    if "checked" in fields and type(last := batch[-1]) is Execute:
+        last.checked = fields["checked"]
     arrow = fields.get("arrow", "")
     return requests.Statements(
         fields["id"],
@@ -108,8 +112,8 @@ def _decode(name: str, *values: Any) -> Request:
     if name == "Execute":
         return Execute(*_statement_fields(*values))
     if name == "StageBatch":
-        sql, parameters, _, references = _statement_fields(*values[3:])
-        return StageBatch(sql, parameters, values[0], references, *values[1:3])
+        sql, parameters, hints, references = _statement_fields(*values[3:])
+        return StageBatch(sql, parameters, values[0], references, values[1], values[2], hints)
     if name == "Snapshot":
         return Snapshot(values[0], Hint(values[1]))
     request: Request = _KINDS[name](*map(decode_tagged, values))

@@ -241,7 +241,7 @@ class RemoteParticipant:
         return serial_keys.draw(self._context, generated, count)
 
     def write_batch(
-        self, write: Write, parts: Mapping[int, BatchPart], checked: str, keys: Set[Hashable] | None
+        self, write: Write, parts: Mapping[int, BatchPart], keys: Set[Hashable] | None
     ) -> int | None:
         """Run a change batch in all groups at once, and return its row count, or None without an effect."""
         from .transactions.parallel_batches import write_in_parallel  # Imported lazily: it needs Arrow.
@@ -249,7 +249,7 @@ class RemoteParticipant:
         execute = self._write_request(write, 0, has_rows=True)
         by_group = {write.table.groups[shard]: part for shard, part in parts.items()}
         invariant(len(by_group) == len(parts), "a group is one shard of a distributed table")
-        request = StageBatch(execute.sql, execute.parameters, checked)
+        request = StageBatch(execute.sql, execute.parameters, execute.checked)
         return write_in_parallel(self._context, write.table, request, by_group, keys)
 
     def write_returning(self, write: Write, shard: int, rows: pa.RecordBatch) -> Result:
@@ -342,7 +342,9 @@ class RemoteParticipant:
         sql = f"{write.sql(shard, rows if has_rows else write.no_rows)}\n{write.returning}"
         # From this text the group could only lock the whole table.
         is_locked = bool(write.table.shard_key) and any(target.keys is not None for target in self._targets)
-        return self._request(sql, parameters_in(sql, write.parameters), is_locked=is_locked)
+        request = self._request(sql, parameters_in(sql, write.parameters), is_locked=is_locked)
+        request.checked = write.checked
+        return request
 
     def _request(self, sql: str, parameters: Parameters, *, is_locked: bool) -> Execute:
         """Wrap SQL as a request to a group, with user types inlined and a hint if its rows are locked."""

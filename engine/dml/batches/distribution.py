@@ -1,8 +1,9 @@
 """A change batch on a distributed table sends each replication group only the rows that the group stores.
 
 The coordinator evaluates the source once, and checks foreign keys last. A group gets the statement with those rows as
-its source, and runs it like any other: as a change batch if it can. If the groups cannot all take their rows at once,
-they are written in the order of their names. So they are if only the groups know the rows of RETURNING.
+its source (`finished_source.py`), and runs it like any other: as a change batch if it can. If the groups cannot all
+take their rows at once, they are written in the order of their names. So they are if only the groups know the rows of
+RETURNING.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from ...gateway.shards.names import user_table
 from ...parser.dml import Action, DmlParts
 from ...parser.insert import InsertParts
 from ...storage.failures import UnsupportedError
+from ...storage.key_values import Key
 from ...storage.row_selection import take
 from ...transactions.shared_commits import MAX_BATCH_ROWS
 from ...types import Column, fold, quote_identifier
@@ -39,6 +41,7 @@ from ..returning_order import hash_of, in_order, without_mark
 from ..write_target import WriteTarget
 from .constraints import distinct_texts
 from .evaluation import Evaluation, declining
+from .finished_source import as_input, source_digest
 from .normalization import with_conflict_columns
 from .plans import SOURCE, BatchPlan
 from .row_lookup import distinct_prefix, values_in
@@ -62,12 +65,13 @@ def distribute(evaluation: Evaluation) -> Result:
     with declining():
         shards = key_hashes.shards_of(gateway.internal_connection, table, source)
         positions, new = _new_rows(evaluation, source)
-        write, rows = _write(evaluation, source)
+        write, rows = _write(evaluation, source), as_input(plan, source)
         take(
             rows, [0]
         )  # Arrow cannot rearrange some nested types, which must show before any group is written.
         is_insert_only = plan.verb == "INSERT" and not plan.merge.matched
         result = evaluation.returned(source) if plan.returning and is_insert_only else None
+    plan.is_bound = True
     groups_return = bool(plan.returning) and result is None
     if shards is None or not participant.can_evaluate(f"{write.sql(0, '')} {plan.returning}"):
         raise UnsupportedError("a row has no shard, or the groups cannot evaluate an expression")
@@ -154,7 +158,7 @@ def _write_at_once(
     evaluation: Evaluation, write: Write, rows: pa.RecordBatch, parts: Mapping[int, Any], parents: _Parents
 ) -> int | None:
     """Send each group the rows at its positions in parallel, and return the count, or None without an effect."""
-    context, plan, merge, sent = evaluation.context, evaluation.plan, evaluation.plan.merge, {}
+    context, plan, sent = evaluation.context, evaluation.plan, {}
     is_brief = context.connections.transactions.explicit is None
     for shard, positions in parts.items():
         references = [
@@ -165,14 +169,20 @@ def _write_at_once(
         if None in references:
             return None
         sent[shard] = BatchPart(take(rows, positions), [*filter(None, references)])
-    is_insert, keys = plan.verb == "INSERT", None
-    writes_all = all(clause.action is Action.UPDATE and not clause.condition for clause in merge.matched)
-    if is_insert and writes_all and len(rows) <= MAX_BATCH_ROWS:
-        keys = set(values_in(plan.target, rows, merge.key.positions) if merge.matched and merge.key else ())
     if plan.draws:
         context.gateway.sequences.settle()  # Make the values durable before they are visible.
     remote = Finder(context.gateway, context.connections).remote
-    return remote.write_batch(write, sent, plan.target.constraints_digest if is_insert else "", keys)
+    return remote.write_batch(write, sent, _exclusive_keys(plan, evaluation.valid_source()))
+
+
+def _exclusive_keys(plan: BatchPlan, source: pa.RecordBatch) -> set[Key] | None:
+    """Return the keys that no other batch in the same commit may have, or None if this one has to commit alone."""
+    if len(source) > MAX_BATCH_ROWS:
+        return None
+    if plan.merge.key is None or (plan.verb == "INSERT" and not plan.merge.matched):
+        return set()  # A group declines a repeated key.
+    keys = set(values_in(plan.target, source, plan.merge.key.positions))
+    return keys if len(keys) == len(source) else None
 
 
 def _check_supported(plan: BatchPlan, source: pa.RecordBatch, *, has_policies: bool) -> None:
@@ -206,8 +216,8 @@ def _new_rows(evaluation: Evaluation, source: pa.RecordBatch) -> tuple[list[int]
     return evaluation.unmatched_rows(source) if plan.unmatched else ([], None)
 
 
-def _write(evaluation: Evaluation, source: pa.RecordBatch) -> tuple[Write, pa.RecordBatch]:
-    """Return the statement for the groups without RETURNING, and the rows that it reads."""
+def _write(evaluation: Evaluation, source: pa.RecordBatch) -> Write:
+    """Return the statement for the groups without RETURNING."""
     plan, statement = evaluation.plan, evaluation.statement.numbered
     target, connection = plan.target, evaluation.context.connections.gateway
     statement = statement.with_text(with_time_literals(connection, statement.head_and_returning[0]).sql)
@@ -216,18 +226,16 @@ def _write(evaluation: Evaluation, source: pa.RecordBatch) -> tuple[Write, pa.Re
         sql, columns = _insert_sql(plan, statement.insert), list(target.columns)
     elif statement.change is None:
         raise UnsupportedError("it has an unknown form")
-    elif plan.merge.source_alias:
-        source = pa.RecordBatch.from_struct_array(source.column(SOURCE))
-        sql, columns = (
-            _change_sql(plan, statement.text, statement.change),
-            [Column(name, "") for name in source.schema.names],
-        )
     else:
-        sql, columns = (
-            _change_sql(plan, statement.text, statement.change),
-            target.at(plan.merge.key.positions if plan.merge.key else ()),
+        sql = _change_sql(plan, statement.text, statement.change)
+        columns = (
+            [Column(field.name, "") for field in source.column(SOURCE).type]
+            if plan.merge.source_alias
+            else target.at(plan.merge.key.positions if plan.merge.key else ())
         )
-    return Write(target.table, sql, columns, evaluation.parameters, is_serial=True), source
+    return Write(
+        target.table, sql, columns, evaluation.parameters, is_serial=True, checked=source_digest(plan)
+    )
 
 
 def _insert_sql(plan: BatchPlan, parts: InsertParts) -> _Sql:
@@ -251,7 +259,9 @@ def _change_sql(plan: BatchPlan, text: str, parts: DmlParts) -> _Sql:
     if merge.source_alias:
         return lambda _, rows: f"{head}{rows} AS {quote_identifier(merge.source_alias)}{tail}"
     keys = ", ".join(map(quote_identifier, plan.target.names(merge.key.positions)))
-    return lambda _, rows: f"{head}({keys}) IN {rows}{merge.condition and f' AND {merge.condition}'}"
+    # The group must find the whole key in the list, and not a part of it in an equality.
+    rest = "" if merge.is_key_only else f" AND ({merge.condition}) IS TRUE"
+    return lambda _, rows: f"{head}({keys}) IN {rows}{rest}"
 
 
 def _parent_values(plan: BatchPlan, rows: pa.RecordBatch, shards: Shards) -> _Parents:

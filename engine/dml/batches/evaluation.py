@@ -28,6 +28,7 @@ from ...types import Parameters
 from ...wal.rows import INPUT_ROWS, ROWS_NAME, without_views
 from ..returning import wants_exact
 from .array_parameters import unnested_arrays
+from .finished_source import as_source, source_digest
 from .plans import INVALID, SOURCE, BatchPlan
 from .row_lookup import values_in
 
@@ -91,8 +92,8 @@ class Evaluation:
         check_parameters(self.statement.numbered.text, self.parameters)
         context.security.prepare_for(" ".join(target.defaults.values()))
         last_value.before_write(context, self.statement)
-        if plan.is_bound and self._is_checked():
-            self.source, self._is_valid = self._uploaded, True
+        if plan.is_bound and self._uploaded is not None and self._is_finished():
+            self.source, self._is_valid = as_source(plan, self._uploaded), True
             return
         for probe in plan.probes:
             self._query(probe, INPUT_ROWS, self._uploaded)
@@ -112,11 +113,10 @@ class Evaluation:
         else:
             self.source = self.whole_rows(rows)
 
-    def _is_checked(self) -> bool:
+    def _is_finished(self) -> bool:
         """Return whether a coordinator has evaluated the uploaded rows, for the very same columns and constraints."""
-        request, target = self.context.call.request, self.plan.target
-        is_checked = isinstance(request, Execute) and request.checked == target.constraints_digest
-        return is_checked and self._uploaded is not None and self._uploaded.schema.equals(target.schema)
+        request = self.context.call.request
+        return isinstance(request, Execute) and request.checked == source_digest(self.plan)
 
     def valid_source(self) -> pa.RecordBatch:
         """Return the source if all its rows are valid."""

@@ -73,7 +73,9 @@ class BatchTable:
     @cached_property
     def constraints_digest(self) -> str:
         """Return a digest of all that decides whether a single row is valid."""
-        return digest((self.columns, self.required, self.checks, self.generated))
+        # Only a coordinator knows the declared types, and it has enforced them before it evaluates a row.
+        columns = tuple(Column(column.name, column.type) for column in self.columns)
+        return digest((columns, self.required, self.checks, self.generated))
 
     @cached_property
     def is_plain(self) -> bool:

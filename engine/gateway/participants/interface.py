@@ -70,6 +70,7 @@ class Write:
     - `is_checked_later` means that the caller of `loader` checks the local keys itself.
     - `is_serial` means that this caller has all rows, and loads the shards one by one in lock order if there can be
       concurrent writers.
+    - `checked` is as in `Execute`.
     """
 
     table: Table
@@ -80,6 +81,7 @@ class Write:
     is_whole: bool = False
     is_checked_later: bool = False
     is_serial: bool = False
+    checked: str = ""
 
     @property
     def no_rows(self) -> str:
@@ -236,12 +238,12 @@ class Remote(Participant, Protocol):
         """Return so many durable values of a call of `nextval`, which is given with its column's type, as text."""
 
     def write_batch(
-        self, write: Write, parts: Mapping[int, BatchPart], checked: str, keys: Set[Hashable] | None
+        self, write: Write, parts: Mapping[int, BatchPart], keys: Set[Hashable] | None
     ) -> int | None:
         """Run a change batch in all groups at once, and return its row count, or None without an effect.
 
-        An autocommit batch is committed. If it writes each of its rows, `keys` may have those of them that no batch in
-        the same commit may have. `checked` is as in `StageBatch`.
+        An autocommit batch is committed. Unless `keys` is None, it may share its commit with batches that have none
+        of these.
         """
 
     def write_returning(self, write: Write, shard: int, rows: pa.RecordBatch) -> Result:

@@ -121,7 +121,8 @@ def note_writes(
         transactions.shared.stores[number].check()
         if not rows:
             note_append(transaction, table, number)
-    transaction.locked += [(rows_of(table, number), key) for number, key, _ in rows]
+    resources = {number: rows_of(table, number) for number in numbers} if rows else {}
+    transaction.locked += [(resources[number], key) for number, key, _ in rows]
     transaction.modes.add(table.replication)
     transactions.check_layout()
     if transaction.writers and table.local_keys:

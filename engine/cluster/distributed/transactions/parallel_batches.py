@@ -8,22 +8,25 @@ rolled back, and the caller writes them in the order of their names, which also 
 from __future__ import annotations
 
 import time
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Hashable, Mapping, Sequence, Set
+from contextlib import closing
 from dataclasses import replace
 from functools import partial
+from itertools import accumulate, pairwise
 from typing import TYPE_CHECKING, NamedTuple
 
 import pyarrow as pa
 
 from .... import interruption
-from ....errors import Error, OperationalError
+from ....errors import Error, OperationalError, SerializationError
 from ....executor.remote.forwarded_settings import settings
 from ....executor.remote.session import unknown_outcome
 from ....gateway.catalog_cache import per_catalog_version
 from ....gateway.participants.interface import BatchPart
 from ....lazy import dataclass
-from ....node_requests import Begin, StageBatch
+from ....node_requests import Begin, Hint, StageBatch
 from ....tasks import Task, complete
 from ....transactions.distributed.steps import Stage, StepRequest
 from ....transactions.distributed.two_phase_commit import DECISION_RETENTION_S, commit_batch, stage_batch
@@ -36,6 +39,7 @@ if TYPE_CHECKING:
     from ....catalog.objects import Table
     from ....executor.context import Context
     from ....gateway.gateway import Gateway
+    from ....gateway.results.result import Result
 
 Parts = Mapping[str, BatchPart]
 """These are the parts of one batch, by group."""
@@ -43,6 +47,14 @@ _Outcome = tuple[int, Sequence[str]] | Error | None
 """This is the result of `commit_batch`, or its error."""
 
 _MAX_SKIPPED = 16
+
+
+@dataclass(slots=True, eq=False)
+class _Batch:
+    """A `_Batch` belongs to one statement. `count` is the number of rows that its staged parts have changed."""
+
+    parts: Parts
+    count: int = 0
 
 
 @dataclass(slots=True)
@@ -65,7 +77,7 @@ class _Backoff:
 class _Shared(NamedTuple):
     """The sessions of a coordinator share this state."""
 
-    commits: SharedCommits[Parts, _Outcome]
+    commits: SharedCommits[_Batch, _Outcome]
     backoffs: defaultdict[Hashable, _Backoff]
 
 
@@ -104,7 +116,9 @@ def write_in_parallel(
     if transaction.implicit:
         count = _autocommit(context, shared.commits, request, parts, keys)
     else:
-        count = complete(drive(stage_batch(list(parts)), partial(_perform, context, request, [parts])))
+        count = complete(
+            drive(stage_batch(list(parts)), partial(_perform, context, request, [_Batch(parts)]))
+        )
         for group in () if count is None else parts:
             sessions.note_write(group)
     backoff.note(has_failed=count is None)
@@ -113,27 +127,28 @@ def write_in_parallel(
 
 def _autocommit(
     context: Context,
-    commits: SharedCommits[Parts, _Outcome],
+    commits: SharedCommits[_Batch, _Outcome],
     request: StageBatch,
     parts: Parts,
     keys: Set[Hashable] | None,
 ) -> int | None:
     """Commit a batch, perhaps together with others, and return its row count, or None without an effect."""
-    run, rows = partial(_commit, context, request), sum(len(part.rows) for part in parts.values())
+    run, batch = partial(_commit, context, request), _Batch(parts)
     interruption.check()
     with interruption.uninterruptible():
         if keys is None:
-            outcome = run([parts])
+            outcome = run([batch])
         else:
             client, planned = context.client, context.nodes.in_groups().planned.tables
             versions = [(distributed.table.version, distributed.table.layout) for distributed in planned]
             kind = (
                 request.sql,
+                next(iter(parts.values())).rows.schema,  # The types of a source can depend on its values.
                 client.identity,
                 client.role,
                 repr((request.parameters, versions, settings(context.session))),
             )
-            outcome = commits.commit(kind, parts, rows, keys, run)
+            outcome = commits.commit(kind, batch, sum(len(part.rows) for part in parts.values()), keys, run)
     if outcome is None:
         interruption.check()
         return None
@@ -144,10 +159,10 @@ def _autocommit(
             outcome if outcome.outcome_known and not outcome.is_undone else unknown_outcome(outcome, "40003")
         )
     warn_of_unreachable(context, outcome[1])
-    return outcome[0] if keys is None else rows
+    return batch.count
 
 
-def _commit(context: Context, request: StageBatch, batches: Sequence[Parts]) -> _Outcome:
+def _commit(context: Context, request: StageBatch, batches: Sequence[_Batch]) -> _Outcome:
     """Run the protocol for some batches as one transaction."""
     began_s, began_at = time.monotonic(), time.time()
 
@@ -157,7 +172,7 @@ def _commit(context: Context, request: StageBatch, batches: Sequence[Parts]) -> 
 
     # The caller's second attempt must not find the decision that a resolver has made for this one.
     attempt = f"{context.connections.transactions.open().id}p"
-    steps = commit_batch(attempt, list({group for parts in batches for group in parts}), is_in_time)
+    steps = commit_batch(attempt, list({group for batch in batches for group in batch.parts}), is_in_time)
     try:
         return complete(drive(steps, partial(_perform, context, request, batches)))
     except Error as error:
@@ -165,15 +180,35 @@ def _commit(context: Context, request: StageBatch, batches: Sequence[Parts]) -> 
 
 
 def _perform(
-    context: Context, request: StageBatch, batches: Sequence[Parts], step: StepRequest
+    context: Context, request: StageBatch, batches: Sequence[_Batch], step: StepRequest
 ) -> Task[object]:
     """Send one step of the protocol to its group, and return the answer."""
     sessions = context.nodes.in_groups()
     if not isinstance(step, Stage):
         return (yield from perform_step(sessions, step))
-    own = [parts[step.group] for parts in batches if step.group in parts]
-    loads.send_ahead(sessions, [step.group], [pa.concat_batches([part.rows for part in own])])
-    references = tuple(data for part in own for data in part.references)
-    request = replace(request, references=references, name=step.name, decides=step.decides)
+    own = {batch: batch.parts[step.group] for batch in batches if step.group in batch.parts}
+    loads.send_ahead(sessions, [step.group], [pa.concat_batches([part.rows for part in own.values()])])
+    request = replace(
+        request,
+        references=tuple(data for part in own.values() for data in part.references),
+        name=step.name,
+        decides=step.decides,
+        hints=request.hints | (Hint.EXECUTIONS if len(own) > 1 else Hint.NONE),
+    )
     begin = Begin(context.connections.transactions.open().isolation.value)
-    return (yield from sessions.submit(step.group, request, begin=begin)).rowcount
+    with closing((yield from sessions.submit(step.group, request, begin=begin))) as result:
+        counts = _counts(result, [len(part.rows) for part in own.values()])
+    for batch, count in zip(own, counts, strict=True):
+        batch.count += count
+    return result.rowcount
+
+
+def _counts(staged: Result, sizes: Sequence[int]) -> list[int]:
+    """Divide a group's row count among consecutive parts with so many rows. Raises errors.Error."""
+    if len(sizes) == 1:
+        return [staged.rowcount]
+    skipped = [at for (at,) in staged.fetchall()] if staged.columns else []
+    if staged.rowcount + len(skipped) != sum(sizes):
+        raise SerializationError("the replication group has not counted the rows of each statement")
+    written = [end - bisect_left(skipped, end) for end in accumulate(sizes, initial=0)]
+    return [end - start for start, end in pairwise(written)]

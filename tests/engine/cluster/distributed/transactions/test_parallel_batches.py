@@ -7,11 +7,12 @@ from dataclasses import replace
 
 import pytest
 
+from duckraft.engine import session as sessions
 from duckraft.engine.catalog.objects import DistributedDdl
 from duckraft.engine.cluster.distributed.ddl import schema_changes
 from duckraft.engine.cluster.distributed.transactions import parallel_batches
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.node_requests import End, StageBatch
+from duckraft.engine.node_requests import End, Hint, StageBatch
 from duckraft.engine.transactions import shared_commits
 from tests.engine.cluster.distributed import in_process
 from tests.engine.gateway.support import error_of, rows
@@ -119,8 +120,8 @@ def test_a_lost_reply_does_not_double_a_batch(shop, monkeypatch, kind):
     assert (shop.execute(batch(1, _ADD)).rowcount, lost, rows(shop, _TOTALS)) == (20, [], [(20, 20)])
 
 
-@pytest.mark.parametrize(("last", "outcomes", "commits"), [(4, {20: 4}, 2), (0, {20: 3, "23505": 1}, 3)])
-def test_waiting_batches_share_a_commit_and_fail_alone(shop, home, monkeypatch, last, outcomes, commits):
+def while_the_first_commits(home, monkeypatch, statements):
+    """Let all other statements queue behind the first. Return their counts or SQLSTATEs, and the number of commits."""
     sent, may_go_on = [], threading.Event()
     latest = parallel_batches._shared(home.gateway).commits._latest
     monkeypatch.setattr(shared_commits, "_MAX_WAIT_S", 60)
@@ -129,17 +130,58 @@ def test_waiting_batches_share_a_commit_and_fail_alone(shop, home, monkeypatch, 
         lambda request: request == End(commits=True) and (sent.append(request) or may_go_on.wait(60)),
     )
 
-    def insert(number):
+    def run(sql):
         try:
-            return home.session().execute(batch(number)).rowcount
+            return home.session().execute(sql).rowcount
         except Error as error:
             return error.sqlstate
 
-    with ThreadPoolExecutor(4) as pool:
-        first = pool.submit(insert, 1)
+    with ThreadPoolExecutor(len(statements)) as pool:
+        first = pool.submit(run, statements[0])
         until(lambda: sent)
-        others = pool.map(insert, (2, 3, last))
-        until(lambda: [len(commit.batches) for commit in list(latest.values())] == [3])
+        others = pool.map(run, statements[1:])
+        until(lambda: [len(commit.batches) for commit in list(latest.values())] == [len(statements) - 1])
         may_go_on.set()
-    assert (Counter([first.result(), *others]), len(sent)) == (outcomes, commits)
+    return [first.result(), *others], len(sent)
+
+
+@pytest.mark.parametrize(("last", "outcomes", "commits"), [(4, {20: 4}, 2), (0, {20: 3, "23505": 1}, 3)])
+def test_waiting_batches_share_a_commit_and_fail_alone(shop, home, monkeypatch, last, outcomes, commits):
+    found, count = while_the_first_commits(home, monkeypatch, [*map(batch, (1, 2, 3, last))])
+    assert (Counter(found), count) == (outcomes, commits)
     assert rows(shop, _TOTALS) == [(20 * outcomes[20],) * 2]
+
+
+_KEYS = "(SELECT range AS tenant, {} AS id FROM range(20)) AS s"
+_SAME_KEY = "orders.tenant = s.tenant AND orders.id = s.id"
+
+
+@pytest.mark.slow_except(2)
+@pytest.mark.parametrize("is_older", [False, True])
+@pytest.mark.parametrize(
+    ("sql", "counts", "totals"),
+    [
+        (f"DELETE FROM orders USING {_KEYS} WHERE {_SAME_KEY}", [20, 0, 7, 20], (0, None)),
+        (f"UPDATE orders SET n = n + 1 FROM {_KEYS} WHERE {_SAME_KEY}", [20, 0, 7, 20], (47, 94)),
+        (f"INSERT INTO orders SELECT *, 1 FROM {_KEYS} ON CONFLICT DO NOTHING", [0, 20, 13, 0], (80, 80)),
+    ],
+)
+def test_batches_that_share_a_commit_count_their_own_rows(
+    shop, home, monkeypatch, sql, counts, totals, is_older
+):
+    for setup in (batch(1), batch(3), batch(4), "DELETE FROM orders WHERE id = 3 AND tenant % 3 > 0"):
+        shop.execute(setup)
+    if is_older:  # Such a group ignores the hints, and each statement then runs alone.
+        stage = sessions.stage_batch
+        monkeypatch.setattr(
+            sessions,
+            "stage_batch",
+            lambda context, submit, request, given: stage(
+                context, submit, replace(request, hints=Hint.OPTIONAL_ROWS), given
+            ),
+        )
+    found, commits = while_the_first_commits(
+        home, monkeypatch, [sql.format(number) for number in (1, 2, 3, 4)]
+    )
+    assert (found, rows(shop, _TOTALS)) == (counts, [totals])
+    assert (commits > 2) is is_older
