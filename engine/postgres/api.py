@@ -55,7 +55,16 @@ if TYPE_CHECKING:
     from .values.arrays import MAX_DIMENSIONS, map_elements, parse_array
     from .values.columns import check_bound, column_sql, normalized_column
     from .values.datetimes import parse_time, parse_timestamp
-    from .values.inputs import PLAIN_TIMESTAMP, input_of, normalized, shortened
+    from .values.inputs import (
+        PLAIN_DATE,
+        PLAIN_OFFSET,
+        PLAIN_TIME,
+        PLAIN_TIMESTAMP,
+        PLAIN_UUID,
+        input_of,
+        normalized,
+        shortened,
+    )
     from .values.intervals import parse_interval
     from .values.options import DEFAULT_OPTIONS, InputOptions, options_of
     from .values.scalars import blob_text

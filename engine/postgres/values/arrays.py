@@ -107,6 +107,8 @@ def parse_array(data: str) -> list[Any]:
 
 def _flat_items(listed: str) -> list[Any]:
     """Return the items between the braces of an array that `_FLAT` matches."""
+    if '"' not in listed and "null" not in listed.lower():
+        return listed.split(",")
     items = _FLAT_ITEM.findall(listed) if '"' in listed else listed.split(",")
     return [
         (None if item.upper() == "NULL" else item)

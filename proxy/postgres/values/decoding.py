@@ -17,8 +17,6 @@ from decimal import Decimal
 from functools import partial
 from typing import Any
 
-import msgspec
-
 from duckraft.engine.data_api import typed_value
 from duckraft.engine.errors import DataError, NotSupportedError
 from duckraft.engine.lazy import dataclass
@@ -40,6 +38,7 @@ from duckraft.engine.postgres.api import (
 
 from .arrays import parse_array_binary
 from .numbers import parse_numeric_binary
+from .plain_elements import INTEGER_RANGES, are_json_containers, converted, skip_json
 
 _POSTGRES_EPOCH_DAYS = 10_957
 _POSTGRES_EPOCH_US = _POSTGRES_EPOCH_DAYS * temporal.DAY_US
@@ -52,8 +51,6 @@ _INTEGER_FORMATS = {types.INT2: ("h", 2), types.INT4: ("i", 4), types.INT8: ("q"
 _FLAT_HEADER = struct.Struct("!iiIi4x")
 """This has an array's number of dimensions, its flag for NULLs, its element type and its length."""
 _STRING_TYPES = (types.TEXT, types.VARCHAR)
-_SKIP_JSON = msgspec.json.Decoder(msgspec.Raw).decode
-_PLAIN_INTEGERS = re.compile(rb"\{-?[0-9]{1,19}+(?>,-?[0-9]{1,19}+)*+\}").fullmatch
 _PLAIN_TIMESTAMP = re.compile(f"(?!.{{11}}24){PLAIN_TIMESTAMP}".encode()).fullmatch
 """Python would accept 24:00:00 after a date that does not exist."""
 _PLAIN_INTEGER = re.compile(rb"-?\d{1,19}").fullmatch
@@ -64,9 +61,9 @@ def decode(value: bytes, oid: int, code: int, options: InputOptions = DEFAULT_OP
 
     `oid` is its type, or 0 if unknown. `code` is 0 for text and 1 for binary.
     """
-    if not code and oid in _RANGES and _PLAIN_INTEGER(value):  # This is the most common case.
+    if not code and oid in INTEGER_RANGES and _PLAIN_INTEGER(value):  # This is the most common case.
         number = int(value)
-        if number in _RANGES[oid]:
+        if number in INTEGER_RANGES[oid]:
             return number
     if code == 1 and oid in _INTEGER_FORMATS and len(value) == _INTEGER_FORMATS[oid][1]:
         return int.from_bytes(value, signed=True)
@@ -129,20 +126,14 @@ def _parsed(text: str, oid: int, options: InputOptions) -> Any:
 def _array(value: bytes, element: int, code: int, options: InputOptions) -> Any:
     """Decode a text or binary array parameter to nested lists of decoded elements."""
     if not code:
-        if element in _RANGES and _PLAIN_INTEGERS(value):
-            numbers = list(map(int, value[1:-1].split(b",")))
-            if min(numbers) in _RANGES[element] and max(numbers) in _RANGES[element]:
-                return numbers
         items = parse_array(_text(value))
         if element in _STRING_TYPES:
             return items
-        is_timestamp = element in (types.TIMESTAMP, types.TIMESTAMPTZ)
-        return map_elements(
-            items,
-            lambda item: (
-                (is_timestamp and _iso_timestamp(item.encode(), element)) or _parsed(item, element, options)
-            ),
-        )
+        if element in _JSON_TYPES and are_json_containers(items):
+            return typed_value(items, "JSON[]")
+        if (values := converted(items, element)) is not None:
+            return values
+        return map_elements(items, partial(_parsed, oid=element, options=options))
     if element in _INTEGER_FORMATS and (integers := _binary_integers(value, element)) is not None:
         return integers
     inner, items = parse_array_binary(value)
@@ -244,7 +235,7 @@ def _json(text: str) -> str | _Typed:
     if text[:1] not in ("{", "["):
         return text
     try:
-        _SKIP_JSON(text)
+        skip_json(text)
     except ValueError:
         try:
             json.loads(text)  # This also takes NaN, as DuckDB does.
@@ -385,13 +376,6 @@ def _binary_jsonb(data: bytes) -> str:
     return _text(data[1:])
 
 
-_RANGES = {
-    types.INT2: range(-(1 << 15), 1 << 15),
-    types.INT4: range(-(1 << 31), 1 << 31),
-    types.INT8: range(-(1 << 63), 1 << 63),
-    types.OID: range(1 << 32),
-}
-
 _JSON_TYPES = (types.JSON, types.JSONB)
 _DATETIMES: dict[int, Callable[[str, InputOptions], Any]] = {
     types.DATE: lambda text, options: _date(parse_timestamp(text, options).days),
@@ -403,7 +387,7 @@ _DATETIMES: dict[int, Callable[[str, InputOptions], Any]] = {
 _TEXT: dict[int, Callable[[str], Any]] = {
     types.BOOL: scalars.parse_boolean,
     types.BYTEA: scalars.parse_bytea,
-    **{oid: partial(scalars.parse_integer, valid=valid) for oid, valid in _RANGES.items()},
+    **{oid: partial(scalars.parse_integer, valid=valid) for oid, valid in INTEGER_RANGES.items()},
     types.FLOAT4: partial(scalars.parse_float, is_single=True),
     types.FLOAT8: scalars.parse_float,
     types.NUMERIC: lambda text: _numeric(scalars.parse_numeric(text)),
