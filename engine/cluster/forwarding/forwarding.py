@@ -69,7 +69,7 @@ from ...wal.rows import CHUNK_BYTES, INPUT_ROWS, slice_batch
 from .destination import CATALOG_CHANGES, Destination
 from .replica_lag import can_read_on_primary, resolve_destination
 from .row_shipping import Source, shipped_to_primary, sources_of
-from .source_queries import reads_only_here, split_off_query, storing_sql
+from .source_queries import reads_only_client_data, reads_only_here, split_off_query, storing_sql
 
 _WITHOUT_READS = ADMIN_WORDS | {
     *("INSERT", "UPDATE", "DELETE", "COPY", "MERGE", "TRUNCATE", "CREATE", "DROP", "ALTER", "COMMENT"),
@@ -311,7 +311,8 @@ def _forward_write(
         if result.tag != NO_BATCH or uploaded.is_optional or statement.kind is not StatementKind.INSERT:
             return result
     if statement.kind is StatementKind.COPY_FROM:
-        context.nodes.reads.wait(cluster)  # The table's definition determines which columns the file fills.
+        # The table's definition determines which columns the file fills.
+        context.nodes.reads.wait_for_schema(cluster)
     fed: Result | None = None
     if statement.kind in _WITH_SOURCE_QUERY and statement.may_read_text_files:
         permission.authorize(context, statement)
@@ -381,11 +382,13 @@ def _reads_only_here(context: Context, cluster: Cluster, query: str) -> bool:
     """Return whether a query reads only node-local data, waiting for recent DDL only if it seems to.
 
     A query that the primary can read itself is therefore forwarded even if a full disk keeps this replica from catching
-    up.
+    up. A load of the client's data does not wait for rows, of which its own earlier loads may have left many to replay.
     """
     if not reads_only_here(context, query):
         return False
-    context.nodes.reads.wait(cluster)
+    context.nodes.reads.wait_for_schema(cluster)
+    if not reads_only_client_data(context, query):
+        context.nodes.reads.wait(cluster)
     return reads_only_here(context, query)
 
 

@@ -19,7 +19,9 @@ from ...executor.catalog_names import catalog_names
 from ...executor.privileges.uses import Name, uses_of_query
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
+from ...parser.mentions import references_in
 from ...parser.parameters import parameters_in
+from ...parser.references import Reference, ReferenceKind
 from ...parser.statement import Statement
 from ...types import Parameters, fold, quote_identifier
 from ...wal.rows import INPUT_ROWS
@@ -32,6 +34,8 @@ ALL_ROWS = f"SELECT * FROM {quote_identifier(INPUT_ROWS)}"
 """This query replaces the original one in the remainder of a statement."""
 _NODE_LOCAL_FUNCTIONS = re.compile(r"read_|parquet_|glob$|sniff_|duckdb_|pragma_")
 """This matches the names of table functions that read files or describe this node."""
+_GIVEN_FUNCTIONS = re.compile(r"read_|parquet_scan$|unnest$|range$|generate_series$")
+"""This matches the names of table functions whose rows come from files or from their arguments."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +100,26 @@ def reads_only_here(context: Context, query: str) -> bool:
         call.is_table and _NODE_LOCAL_FUNCTIONS.match(fold(call.name[-1])) for call in uses.calls
     )
     return reads_files or bool(uses.reads)
+
+
+def reads_only_client_data(context: Context, query: str) -> bool:
+    """Return whether a query that `reads_only_here` has only uploaded rows, data frames and files as its sources.
+
+    Any other may still depend on the rows of tables, such as through a computed name or a system table.
+    """
+    found, temporaries = references_in(query), context.temporaries
+    if found.computes_names or found.queries or temporaries.has_macros:
+        return False
+    known = temporaries.names | catalog_names(context.gateway).relations
+
+    def is_given(reference: Reference) -> bool:
+        name = fold(reference.name[-1])
+        if reference.sort is not ReferenceKind.RELATION:
+            return not reference.is_source or _GIVEN_FUNCTIONS.match(name) is not None
+        is_file = "." in name and name not in known
+        return len(reference.name) == 1 and (name == INPUT_ROWS or name in temporaries.frames or is_file)
+
+    return all(map(is_given, found.names))
 
 
 def reads_only_shared(context: Context, query: str) -> bool:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import pyarrow as pa
 import pytest
 
+from duckraft.engine.dml.frame_views import register_frame
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.two_nodes import Node
@@ -63,3 +65,37 @@ def test_queries_on_node_local_objects_are_not_forwarded(node: Node, replica: Se
     replica.execute("CREATE TEMP MACRO twice(x) AS 2 * x")
     assert error_of(replica, "SELECT twice(id) FROM t").sqlstate == "57P03"
     assert node.sent == []
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        'INSERT INTO t FROM "rows handed in" ON CONFLICT DO UPDATE SET n = excluded.n',
+        "INSERT INTO t FROM frame",
+        "INSERT INTO t FROM '{}'",
+        "INSERT INTO t SELECT id, n FROM read_csv('{}'), range(1)",
+        "COPY t FROM '{}'",
+    ],
+)
+def test_loads_of_the_clients_data_need_only_the_schema(replica: Session, tmp_path, sql) -> None:
+    (file := tmp_path / "t.csv").write_text("id,n\n5,e\n")
+    given = pa.table({"id": [5], "n": ["e"]})
+    register_frame(replica.context, "frame", given)
+    assert (
+        replica.execute(sql.format(file), None, given.to_reader() if "handed" in sql else None).rowcount == 1
+    )
+    assert rows(replica, "SELECT n FROM t WHERE id = 5") == [("e",)]
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        "(SELECT max(id) FROM query_table('t'))",
+        "(SELECT max(id) FROM query_table(lower('T')))",
+        "(SELECT max(id) FROM query('FROM t'))",
+        "(SELECT max(rows) FROM duckraft.tables)",
+    ],
+)
+def test_a_load_does_not_read_stale_rows_beside_its_file(replica: Session, tmp_path, value) -> None:
+    (file := tmp_path / "t.csv").write_text("id,n\n5,e\n")
+    assert error_of(replica, f"INSERT INTO t SELECT id, {value} FROM read_csv('{file}')").sqlstate == "57P03"
