@@ -21,9 +21,12 @@ def as_input(plan: BatchPlan, source: pa.RecordBatch) -> pa.RecordBatch:
     """Return the rows to send for a source. If it has columns of its own, the key follows them under other names."""
     if not plan.merge.source_alias:
         return source
-    fields, key = pa.RecordBatch.from_struct_array(source.column(SOURCE)), source.columns[:-1]
-    names = [*fields.schema.names, *(f"duckraft key {at}" for at in range(len(key)))]
-    return pa.RecordBatch.from_arrays([*fields.columns, *key], names)
+    rows = pa.RecordBatch.from_struct_array(
+        source.column(SOURCE)
+    )  # Its fields keep the metadata of a GEOMETRY.
+    for at, part in enumerate(source.columns[:-1]):
+        rows = rows.append_column(f"duckraft key {at}", part)
+    return rows
 
 
 def as_source(plan: BatchPlan, rows: pa.RecordBatch) -> pa.RecordBatch:

@@ -143,7 +143,8 @@ def _autocommit(
             versions = [(distributed.table.version, distributed.table.layout) for distributed in planned]
             kind = (
                 request.sql,
-                next(iter(parts.values())).rows.schema,  # The types of a source can depend on its values.
+                # The types of a source can depend on its values. Comparing schemas would ignore their metadata.
+                next(iter(parts.values())).rows.schema.serialize().to_pybytes(),
                 client.identity,
                 client.role,
                 repr((request.parameters, versions, settings(context.session))),

@@ -88,3 +88,10 @@ def test_a_key_that_is_computed_from_the_source_arrives_beside_its_columns(both,
         both.change(sql, [list(range(first, first + 200))])
     assert (steps["written"], steps["group"]) == (4, 2)
     both.check("FROM t")
+
+
+def test_a_type_that_arrow_has_only_as_metadata_reaches_the_groups(both):
+    source = "(SELECT range AS id, 'POINT(1 2)'::GEOMETRY AS place FROM range(200)) AS s"
+    for _ in range(2):
+        both.change(f"UPDATE t SET note = s.place FROM {source} WHERE t.tenant = s.id % 5 AND t.id = s.id")
+        both.check("FROM t")
