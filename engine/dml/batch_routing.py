@@ -4,25 +4,29 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
+from functools import partial
 
 from ..catalog.objects import Table
 from ..executor import derived_tables
 from ..executor.context import Context
 from ..gateway.connections.locked_rows import naming_columns
+from ..gateway.connections.uploaded_rows import NO_BATCH
 from ..gateway.results.result import Result
 from ..lazy import regex
 from ..parser.classify import DML
 from ..parser.fingerprint import fingerprint, without_terminator
 from ..parser.isolation import Isolation
 from ..parser.statement import Statement
-from ..parser.value_lists import find_value_list
+from ..parser.value_lists import find_short_list, find_value_list
 from ..settings import FAST_PATH
 from ..storage.failures import UnsupportedError
 from ..transactions.transaction import State
 from ..types import Parameters, fold
+from .listed_rows import run_listed
 from .point.execution import accept_shape, point_obstacle
 from .point.plans import MAX_SHAPE_LENGTH, is_accepted
-from .shapes import bound_write, learn_write
+from .shapes import learn_write
+from .small_writes import cached_write
 
 _SEVERAL_ROWS = regex(
     r"(?i)\)\s*,\s*\(|\b(?:select|using|any|merge)\b|\bin\s*\(|\b(?:set|into)\b[\s\S]*\bfrom\b"
@@ -43,11 +47,11 @@ def try_batch(
         or _is_one_off(context, table, without_terminator(statement.written))
     ):
         return None
-    if table.is_distributed and bound_write(context.gateway, statement.written, parameters):
+    if table.is_distributed and cached_write(context, without_terminator(statement.written), parameters):
         return None  # One group gets the statement as it is.
     from .batches.execution import run_batch  # Imported lazily: it needs Arrow.
 
-    result = run_batch(context, table, statement, parameters, rerun)
+    result = _in_either_form(context, statement, parameters, partial(run_batch, context, table, rerun=rerun))
     context.execution.is_batch = result is not None
     is_short = len(sql := without_terminator(statement.written)) <= MAX_SHAPE_LENGTH and not find_value_list(
         sql
@@ -55,13 +59,32 @@ def try_batch(
     if (
         result is not None
         and is_short
-        and not table.is_distributed
         and not (context.connections.row_guards or context.connections.uploaded_rows)
     ):
-        accept_shape(context, sql)  # Python is faster for a few rows, if it can evaluate them.
-        if table.foreign_keys or table.global_keys:
+        if not table.is_distributed:
+            accept_shape(context, sql)  # Python is faster for a few rows, if it can evaluate them.
+        if table.is_distributed or table.foreign_keys or table.global_keys:
             learn_write(context.gateway, sql, parameters)
     return result
+
+
+def _in_either_form(
+    context: Context,
+    statement: Statement,
+    parameters: Parameters,
+    run: Callable[[Statement, Parameters], Result | None],
+) -> Result | None:
+    """Call `run` with a write whose short list of literals is replaced by Arrow, and then if need be with the original.
+
+    The first text recurs, and planning takes several times as long as writing a few rows.
+    """
+
+    def run_short(short: Statement, given: Parameters) -> Result:
+        return run(short, given) or Result((), NO_BATCH)
+
+    return run_listed(context, statement.text, parameters, run_short, find_short_list) or run(
+        statement, parameters
+    )
 
 
 def names_rows_by_value(context: Context, statement: Statement, parameters: Parameters) -> bool:
@@ -74,11 +97,14 @@ def names_rows_by_value(context: Context, statement: Statement, parameters: Para
         return False
     from .batches.execution import planned  # Imported lazily: it needs Arrow.
 
-    uploaded = context.connections.uploaded_rows
-    with suppress(UnsupportedError), nullcontext() if uploaded is None else uploaded.suspended():
-        planned(context, table, statement, parameters)
-        return True
-    return False
+    def plan(form: Statement, given: Parameters) -> Result | None:
+        uploaded = context.connections.uploaded_rows
+        with suppress(UnsupportedError), nullcontext() if uploaded is None else uploaded.suspended():
+            planned(context, table, form, given)
+            return Result((), form.verb)
+        return None
+
+    return _in_either_form(context, statement, parameters, plan) is not None
 
 
 def explain_path(context: Context, sql: str) -> str:

@@ -28,11 +28,18 @@ if TYPE_CHECKING:
 Run = Callable[[Statement, Parameters], Result]
 
 
-def run_listed(context: Context, sql: str, parameters: Parameters, run: Run) -> Result | None:
-    """Run a write with a long list by calling `run` with its short form, or return None. Raises errors.Error."""
-    if (listed := find_value_list(sql)) is None or (
-        given := listed_parameters(sql, listed, parameters)
-    ) is None:
+def run_listed(
+    context: Context,
+    sql: str,
+    parameters: Parameters,
+    run: Run,
+    find: Callable[[str], ValueList | None] = find_value_list,
+) -> Result | None:
+    """Run a write with a long list by calling `run` with its short form, or return None. Raises errors.Error.
+
+    Another function may `find` other lists.
+    """
+    if (listed := find(sql)) is None or (given := listed_parameters(sql, listed, parameters)) is None:
         return None
     context.execution.value_list = listed
     head, tail = sql[: listed.start], sql[listed.end :]

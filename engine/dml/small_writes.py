@@ -34,7 +34,7 @@ from .write_target import WriteTarget
 
 def run_small(context: Context, sql: str, parameters: Parameters) -> Result | None:
     """Run a single-shard write by its cached routing plan, or return None if none applies. Raises errors.Error."""
-    known = _cached_write(context, sql, parameters)
+    known = cached_write(context, sql, parameters)
     if known is None:
         return None
     result = _run(context, known, sql, parameters)
@@ -43,7 +43,7 @@ def run_small(context: Context, sql: str, parameters: Parameters) -> Result | No
     return result
 
 
-def _cached_write(context: Context, sql: str, parameters: Parameters) -> BoundWrite | None:
+def cached_write(context: Context, sql: str, parameters: Parameters) -> BoundWrite | None:
     """Return a write's shard and keys from its cached plan, or None if there is none that the session may use."""
     transactions = context.connections.transactions
     if not begins_as_write(sql) or context.temporaries.has_macros or transactions.default_read_only:
@@ -61,7 +61,11 @@ def _cached_write(context: Context, sql: str, parameters: Parameters) -> BoundWr
         parts = parse_insert(sql)
         if parts is None or parts.is_multirow_upsert:
             return None
-        if checks_proposed_rows(context.gateway, context.connections, known.shape.table, parts):
+        # A group has the session's dialect, and so checks the proposed row itself.
+        table = known.shape.table
+        if not table.is_distributed and checks_proposed_rows(
+            context.gateway, context.connections, table, parts
+        ):
             return None
     # The general path locks single rows in more cases, except at REPEATABLE READ.
     current = transactions.current

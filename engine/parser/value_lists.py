@@ -84,6 +84,15 @@ def find_value_list(sql: str, *, with_defaults: bool = False) -> ValueList | Non
     return listed if with_defaults or listed is None or not listed.has_defaults else None
 
 
+def find_short_list(sql: str) -> ValueList | None:
+    """Return the first list of a write that has no long one, if it has several rows and only literals."""
+    if len(sql) > 2 * MIN_LIST_CHARS or not _WRITE.match(sql) or "\0" in sql or find_value_list(sql):
+        return None
+    listed = _first_list(sql, is_long=False)
+    is_literal = listed is not None and not (listed.has_parameters or listed.has_defaults)
+    return listed if listed is not None and is_literal and len(listed.cells[0]) > 1 else None
+
+
 def without_rows(sql: str) -> str:
     """Replace a write's long VALUES list with `(NULL)`. Other SQL is unchanged."""
     listed = find_value_list(sql, with_defaults=True)
@@ -104,12 +113,12 @@ def before_constants(sql: str) -> str:
     )
 
 
-def _first_list(sql: str) -> ValueList | None:
-    """Return the first long list of a write."""
+def _first_list(sql: str, *, is_long: bool = True) -> ValueList | None:
+    """Return the first long list of a write, or the first of any length."""
     for found in _START.finditer(sql, 0, _MAX_HEAD_CHARS):
         keyword: Literal["VALUES", "IN"] = "IN" if found[0][0] in "iI" else "VALUES"
         listed = _list_at(sql, found.end(), keyword)
-        if listed is not None and 2 * (listed.end - listed.start) >= MIN_LIST_CHARS:
+        if listed is not None and (not is_long or 2 * (listed.end - listed.start) >= MIN_LIST_CHARS):
             *_, before, last = significant(sql[: found.start() + len(keyword)])
             if last.kind is not Kind.WORD or last.start != found.start():
                 return None

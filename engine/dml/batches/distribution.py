@@ -24,7 +24,7 @@ from ...gateway.constraints.group_references import check_written, has_parents, 
 from ...gateway.participants import key_hashes
 from ...gateway.participants.interface import BatchPart, Write, combined
 from ...gateway.participants.key_hashes import Shards
-from ...gateway.participants.time_literals import with_time_literals
+from ...gateway.participants.time_literals import with_time_parameters
 from ...gateway.results.result import Result
 from ...gateway.results.row_references import exact_result
 from ...gateway.shards.names import user_table
@@ -220,8 +220,10 @@ def _write(evaluation: Evaluation, source: pa.RecordBatch) -> Write:
     """Return the statement for the groups without RETURNING."""
     plan, statement = evaluation.plan, evaluation.statement.numbered
     target, connection = plan.target, evaluation.context.connections.gateway
-    statement = statement.with_text(with_time_literals(connection, statement.head_and_returning[0]).sql)
-    statement = with_conflict_columns(target, statement)
+    text, parameters = with_time_parameters(
+        connection, statement.head_and_returning[0], evaluation.parameters
+    )
+    statement = with_conflict_columns(target, statement.with_text(text))
     if plan.verb == "INSERT" and statement.insert is not None:
         sql, columns = _insert_sql(plan, statement.insert), list(target.columns)
     elif statement.change is None:
@@ -233,9 +235,7 @@ def _write(evaluation: Evaluation, source: pa.RecordBatch) -> Write:
             if plan.merge.source_alias
             else target.at(plan.merge.key.positions if plan.merge.key else ())
         )
-    return Write(
-        target.table, sql, columns, evaluation.parameters, is_serial=True, checked=source_digest(plan)
-    )
+    return Write(target.table, sql, columns, parameters, is_serial=True, checked=source_digest(plan))
 
 
 def _insert_sql(plan: BatchPlan, parts: InsertParts) -> _Sql:

@@ -201,3 +201,25 @@ def test_returning_is_a_batch_whose_rows_keep_their_order(shop, requests, confli
     sql = "DELETE FROM orders USING (SELECT unnest(?) AS t) s WHERE tenant = t AND id = 1 RETURNING tenant"
     assert sorted(rows(shop, sql, [tenants])) == sorted(zip(tenants))
     assert not any(isinstance(one, Call) for one in requests)
+
+
+@pytest.mark.slow_except(1)
+@pytest.mark.parametrize("is_in_transaction", [False, True])
+@pytest.mark.parametrize("action", ["NOTHING", "UPDATE SET n = 1"])
+def test_a_group_checks_the_proposed_row_of_an_upsert_in_postgresqls_dialect(
+    home, requests, action, is_in_transaction
+):
+    home.session().execute(
+        f"CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL CHECK (n > 0)) SHARD BY HASH (id) {_ON}"
+    )
+    sql = f"INSERT INTO t VALUES ($1, $2) ON CONFLICT (id) DO {action}"
+    for bad, sqlstate in ((0, "23514"), (None, "23502")):
+        with home.session() as session:
+            session.execute("SET dialect = 'postgresql'")
+            if is_in_transaction:
+                session.execute("BEGIN")
+            for _ in range(5):
+                requests.clear()
+                session.execute(sql, [7, 1])
+            assert [one.sql for one in requests] == [sql]
+            assert error_of(session, sql, [7, bad]).sqlstate == sqlstate
