@@ -52,7 +52,7 @@ if TYPE_CHECKING:
     from .gateway.results.encoded import EncodedResult
     from .gateway.results.exact import are_exact
     from .gateway.results.lossless import lossless
-    from .gateway.results.query_start import AlwaysArrow, WantsArrow, always, exact_arrow
+    from .gateway.results.query_start import AlwaysArrow, ArrowToEncode, WantsArrow, always, exact_arrow
     from .gateway.results.result import Result
     from .gateway.results.row_source import ARROW_BATCH_ROWS, BATCH_ROWS, nests_too_deep
     from .gateway.round_robin import MAX_ROWS

@@ -31,6 +31,7 @@ from .small_writes import cached_write
 _SEVERAL_ROWS = regex(
     r"(?i)\)\s*,\s*\(|\b(?:select|using|any|merge)\b|\bin\s*\(|\b(?:set|into)\b[\s\S]*\bfrom\b"
 )
+_UPSERT = regex(r"(?i)\bon\s+conflict\b")
 
 
 def try_batch(
@@ -140,6 +141,8 @@ def _obstacle(context: Context, table: Table) -> str:
         return f"{FAST_PATH} is off"
     if table.is_reference:
         return "it uses a reference table"  # A query on another shard reads it without a flush.
+    if table.is_distributed and table.global_keys:
+        return "the groups do not know of a unique key"
     if context.temporaries.has_macros:
         return "the session has macros that may change its meaning"
     if catalog.pending is not None or catalog.uncommitted is not None:
@@ -168,8 +171,10 @@ def _is_one_off(context: Context, table: Table, sql: str) -> bool:
     That does not hold for a table with foreign keys, whose shard key value DuckDB's path would have to lock.
     """
     # Single rows in the memtable would make each step of resharding flush it, and rarely release the GIL.
-    if table.is_distributed or context.gateway.transactions.watches.covers(table.key):
+    if context.gateway.transactions.watches.covers(table.key):
         return not _SEVERAL_ROWS.search(sql)
+    if table.is_distributed:  # An upsert that its group cannot get as it is would otherwise be staged.
+        return not (_SEVERAL_ROWS.search(sql) or _UPSERT.search(sql))
     if (
         _SEVERAL_ROWS.search(sql)
         or context.connections.row_guards

@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from duckraft.engine.api import Result, State, on_commit
+from duckraft.engine.api import ArrowToEncode, Result, State, on_commit
 from duckraft.engine.cache import BoundedCache
 from duckraft.engine.errors import Error, Notice
 from duckraft.engine.parser.api import (
@@ -64,7 +64,7 @@ class ClientState:
         facts: Mapping[str, str] | None = None,
     ) -> None:
         self._open_session = open_session
-        self.takes_arrow: WantsArrow = takes_arrow
+        self.takes_arrow: WantsArrow = ArrowToEncode(takes_arrow)
         self._session: Session | None = None
         self._transaction: Transaction | None = None
         self.settings = ClientSettings(database.gateway, lambda: self.session, start or {}, facts or {})

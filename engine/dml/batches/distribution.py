@@ -16,7 +16,6 @@ import pyarrow as pa
 
 from ...adapter import duck
 from ...adapter.input_stream import registered_batch
-from ...gateway.connections.locked_rows import MAX_KEYS
 from ...gateway.connections.transport import decoding_list
 from ...gateway.constraints.enforced_keys import BoundForeignKey, Value
 from ...gateway.constraints.finder import Finder
@@ -77,8 +76,6 @@ def distribute(evaluation: Evaluation) -> Result:
         raise UnsupportedError("a row has no shard, or the groups cannot evaluate an expression")
     found, count = key_hashes.by_shard(shards), 0
     parts = {shard: found[shard] for shard in sorted(found, key=table.groups.__getitem__)}
-    if len(source) <= MAX_KEYS and _is_cheaper_as_written(evaluation, len(parts)):
-        raise UnsupportedError("its groups get it as it is")
     places = tuple(sorted(table.placements[shard] for shard in parts))
     parents = [] if new is None else _parent_values(plan, new, shards[positions])
     if (
@@ -118,18 +115,6 @@ def distribute(evaluation: Evaluation) -> Result:
         check_written(finder, link, values)
     evaluation.note_last_value()
     return result or Result((), plan.tag(count), rowcount=count)
-
-
-def _is_cheaper_as_written(evaluation: Evaluation, groups: int) -> bool:
-    """Return whether the groups can get the user's own text of a statement with few rows."""
-    plan, connections = evaluation.plan, evaluation.context.connections
-    if connections.uploaded_rows is not None:
-        return False
-    if plan.verb == "INSERT" and plan.merge.matched and (plan.returning or connections.has_strict_upserts):
-        return False
-    return plan.merge.is_set or (
-        groups == 1 and not (plan.merge.source_alias or plan.target.enforced.parents)
-    )
 
 
 def _write_returning(

@@ -283,7 +283,9 @@ class LocalWrite:
     ) -> None:
         """Add the changes to the write sets, and move those into DuckDB if an explicit transaction has too many."""
         transactions, transaction = self._transactions, self._transactions.open()
-        self._context.gateway.sequences.settle()  # The commit of a write set does not reserve sequence values.
+        sequences, statement = self._context.gateway.sequences, self._context.execution.statement
+        if self.plan.draws or self._target.has_serial or sequences.may_advance(statement):
+            sequences.settle()  # The commit of a write set does not reserve sequence values.
         buffer_changes(transaction, self._target, changes, values, self.plan.assigned, added)
         for number in () if transaction.implicit else list(transaction.write_sets):
             transactions.write_sets.spill_if_large(number)

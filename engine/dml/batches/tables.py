@@ -21,6 +21,7 @@ from ...gateway.shards.names import shard_table, user_table
 from ...lazy import dataclass
 from ...parser.determinism import clock_calls, is_replayable_expression, mentions_time_zone
 from ...parser.mentions import identifiers
+from ...parser.sequences import may_advance_sequence
 from ...parser.sort_keys import order_by, sort_terms
 from ...storage.change_batches import delete_sql, insert_sql
 from ...storage.failures import UnsupportedError
@@ -76,6 +77,11 @@ class BatchTable:
         # Only a coordinator knows the declared types, and it has enforced them before it evaluates a row.
         columns = tuple(Column(column.name, column.type) for column in self.columns)
         return digest((columns, self.required, self.checks, self.generated))
+
+    @cached_property
+    def has_serial(self) -> bool:
+        """Return whether the default of a column may draw from a sequence."""
+        return any(map(may_advance_sequence, self.defaults.values()))
 
     @cached_property
     def is_plain(self) -> bool:

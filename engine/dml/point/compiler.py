@@ -15,6 +15,7 @@ from uuid import uuid4
 
 from sqlglot import exp
 
+from ...catalog.objects import KeyKind
 from ...errors import DataError, ProgrammingError
 from ...gateway.constraints.enforced_keys import BoundForeignKey
 from ...gateway.results.exact import are_exact
@@ -217,10 +218,12 @@ def _conflict(plan: PointPlan, compiler: Compiler, node: exp.Expr | None) -> Non
     """Compile an ON CONFLICT clause on the primary key into the plan's filters and assignments."""
     if node is None:
         return
-    _require(node, exp.OnConflict, "action", "conflict_keys", "expressions", "where")
+    _require(node, exp.OnConflict, "action", "conflict_keys", "constraint", "expressions", "where")
     named = {compiler.column(key.find(exp.Identifier))[0] for key in node.args.get("conflict_keys") or ()}
     key = set(range(len(plan.table.layout.key)))
-    if not key or (named and named != key):
+    primary = {fold(unique.name) for unique in plan.table.table.unique_keys if unique.kind is KeyKind.PRIMARY}
+    constraint = fold(node.text("constraint"))
+    if not key or (named and named != key) or (constraint and constraint not in primary):
         raise UnsupportedError("the conflict target is not the primary key")
     plan.resolves_conflicts = True
     plan.filters = [compiler.condition(condition) for condition in _conditions(node)]
@@ -309,12 +312,17 @@ def _order_and_limit(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> Non
 
 
 def _assignments(plan: PointPlan, compiler: Compiler, node: exp.Expr) -> None:
-    """Compile a SET list into `plan.assigned`. Raises UnsupportedError if it sets a primary key column."""
+    """Compile a SET list into `plan.assigned`. Raises UnsupportedError if it changes a primary key column."""
     for assignment in node.expressions:
         at, _ = compiler.column(_require(assignment, exp.EQ, "this", "expression").this)
-        if at < len(plan.table.layout.key):
+        value = assignment.expression
+        if at >= len(plan.table.layout.key):
+            plan.assigned[at] = _value(plan, compiler, at, value)
+        # Tools assign every column of an upsert from the proposed row, whose key is that of the existing one.
+        elif not isinstance(value, exp.Column) or compiler.column(value)[0] != len(plan.table.columns) + at:
             raise UnsupportedError("it changes the primary key")
-        plan.assigned[at] = _value(plan, compiler, at, assignment.expression)
+    if node.expressions and not plan.assigned:
+        raise UnsupportedError("it assigns only the primary key")
 
 
 def _column_name(describe: Describe, sql: str, table: str, number: int) -> str:

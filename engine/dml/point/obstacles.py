@@ -6,7 +6,8 @@ from ...adapter.returning import Texts
 from ...adapter.settings import without_time
 from ...executor import derived_tables
 from ...executor.context import Context
-from ...gateway.results.query_start import AlwaysArrow
+from ...gateway.results.exact import are_unchanged
+from ...gateway.results.query_start import AlwaysArrow, ArrowToEncode
 from ...parser.isolation import Isolation
 from ...settings import FAST_PATH
 from ...transactions.transaction import State
@@ -53,6 +54,8 @@ def _needs_arrow(context: Context, plan: PointPlan, sql: str) -> bool:
     """Return whether the session wants these result columns as Arrow or text from DuckDB."""
     if plan.verb != "SELECT":
         returned = context.returning_as_arrow
+        if isinstance(returned, ArrowToEncode) and are_unchanged(plan.columns, []):
+            return False  # A point write has no value that Python cannot represent.
         return (
             needs_exact(returned, plan.columns) and wants_exact(returned, sql, plan.table.table) is not None
         )

@@ -47,6 +47,17 @@ class AlwaysArrow:
         return self.types or True
 
 
+@dataclass(frozen=True, slots=True)
+class ArrowToEncode:
+    """`ArrowToEncode` is the `WantsArrow` of a reader that encodes Python values as well, if they `are_unchanged`."""
+
+    wants: WantsArrow
+
+    def __call__(self, columns: Sequence[Column]) -> bool | Sequence[str]:
+        """Return what `wants` does."""
+        return self.wants(columns)
+
+
 always = AlwaysArrow()
 exact_arrow = AlwaysArrow(is_exact=True)
 unchecked_arrow = AlwaysArrow(is_exact=True, is_plain=True)

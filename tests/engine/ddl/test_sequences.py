@@ -6,6 +6,7 @@ import shutil
 from collections.abc import Callable
 from functools import cache, partial
 from pathlib import Path
+from unittest.mock import patch
 
 import duckdb
 import pytest
@@ -13,7 +14,7 @@ import pytest
 from duckraft.engine.catalog.model import Catalog
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.gateway.sequences.blocks import BLOCK_SIZE
+from duckraft.engine.gateway.sequences.blocks import BLOCK_SIZE, SequenceBlocks
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import contents, error_of, rows
 
@@ -182,6 +183,31 @@ def test_no_value_is_reused_after_a_crash(tmp_path: Path, draw: str) -> None:
             given = [row[0] for row in rows(session, draw)]
             with crashed(tmp_path / "db", tmp_path / "copy") as found:
                 assert rows(found.session(), "SELECT nextval('s')")[0][0] > max(given)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "draw",
+    [
+        "INSERT INTO d (v) SELECT unnest(range(3000))",
+        "INSERT INTO d (v) VALUES (1), (2)",
+        "INSERT INTO t SELECT nextval('s'), unnest(range(3000))",
+        "INSERT INTO t VALUES (nextval('s'), 1), (nextval('s'), 2)",
+    ],
+)
+def test_only_a_change_batch_that_may_draw_values_reserves_them(tmp_path: Path, draw: str) -> None:
+    with Database.open(tmp_path / "db", shards=2) as database:
+        session = database.session()
+        session.execute("CREATE SEQUENCE s")
+        session.execute("CREATE TABLE t (id INT PRIMARY KEY, v INT)")
+        session.execute("CREATE TABLE d (id INT PRIMARY KEY DEFAULT nextval('s'), v INT)")
+        with patch.object(SequenceBlocks, "settle", side_effect=AssertionError):
+            session.execute("INSERT INTO t VALUES (-1, 0), (-2, 0)")
+        for _ in range(2):
+            session.execute(draw)
+            with crashed(tmp_path / "db", tmp_path / "copy") as found:
+                is_new = "SELECT nextval('s') > max(id) FROM (FROM t UNION ALL FROM d)"
+                assert rows(found.session(), is_new) == [(True,)]
 
 
 @pytest.mark.slow

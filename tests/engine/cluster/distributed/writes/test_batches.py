@@ -223,3 +223,20 @@ def test_a_group_checks_the_proposed_row_of_an_upsert_in_postgresqls_dialect(
                 session.execute(sql, [7, 1])
             assert [one.sql for one in requests] == [sql]
             assert error_of(session, sql, [7, bad]).sqlstate == sqlstate
+
+
+@pytest.mark.slow_except(1)
+@pytest.mark.parametrize(
+    "conflict",
+    [
+        "(tenant, id) DO UPDATE SET tenant = excluded.tenant, id = excluded.id, n = orders.n + excluded.n",
+        "ON CONSTRAINT orders_pkey DO UPDATE SET n = orders.n + excluded.n",
+    ],
+)
+def test_one_row_that_its_group_cannot_get_as_it_is_is_a_batch(shop, requests, conflict):
+    for _ in range(3):
+        requests.clear()
+        assert shop.execute(f"{_INSERT} ON CONFLICT {conflict}", [3, 1, 5]).rowcount == 1
+    assert [type(one).__name__ for one in requests] == ["Begin", "StageBatch", "End"]
+    assert error_of(shop, f"{_INSERT} ON CONFLICT {conflict}", [77, 1, 5]).sqlstate == "23503"
+    assert rows(shop, "FROM orders") == [(3, 1, 15)]
