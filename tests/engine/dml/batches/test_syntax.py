@@ -20,7 +20,7 @@ UPSERT = "INSERT INTO t VALUES (1, 1, -1, 'a'), (2, 2, -1, 'b') ON CONFLICT"
         ("UPDATE t SET amount = -1 WHERE tenant = 1 AND (id = 1 OR 6 = id OR id = 1 OR id = NULL)", [1, 6]),
         ("UPDATE t SET amount = -1 WHERE (tenant = 1 AND id = 1) OR id = 7::int AND t.tenant = 2", [1, 7]),
         ("UPDATE t SET amount = -1 WHERE tenant = 1 AND id IN (1, 6) RETURNING t.*", [1, 6]),
-        (f"{UPSERT} ON CONSTRAINT t_pkey DO UPDATE SET amount = excluded.amount", [1, 2]),
+        (f"{UPSERT} ON CONSTRAINT t_pkey DO UPDATE SET amount = -abs(excluded.amount)", [1, 2]),
     ],
 )
 def test_a_generated_form_is_a_batch(session, configuration, sql, ids):
