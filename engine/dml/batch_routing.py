@@ -12,6 +12,7 @@ from ..executor.context import Context
 from ..gateway.connections.locked_rows import naming_columns
 from ..gateway.connections.uploaded_rows import NO_BATCH
 from ..gateway.results.result import Result
+from ..gateway.schema.columns import sequence_defaults
 from ..lazy import regex
 from ..parser.classify import DML
 from ..parser.fingerprint import fingerprint, without_terminator
@@ -22,7 +23,7 @@ from ..settings import FAST_PATH
 from ..storage.failures import UnsupportedError
 from ..transactions.transaction import State
 from ..types import Parameters, fold
-from .listed_rows import run_listed
+from .listed_rows import run_without_list
 from .point.execution import accept_shape, point_obstacle
 from .point.plans import MAX_SHAPE_LENGTH, is_accepted
 from .shapes import learn_write
@@ -52,7 +53,13 @@ def try_batch(
         return None  # One group gets the statement as it is.
     from .batches.execution import run_batch  # Imported lazily: it needs Arrow.
 
-    result = _in_either_form(context, statement, parameters, partial(run_batch, context, table, rerun=rerun))
+    run = partial(run_batch, context, table, rerun=rerun)
+    if _draws_keys(
+        context, table, statement
+    ):  # The fast path is to take a short list, with values drawn in advance.
+        result = run(statement, parameters)
+    else:
+        result = _in_either_form(context, statement, parameters, run)
     context.execution.is_batch = result is not None
     is_short = len(sql := without_terminator(statement.written)) <= MAX_SHAPE_LENGTH and not find_value_list(
         sql
@@ -69,6 +76,12 @@ def try_batch(
     return result
 
 
+def _draws_keys(context: Context, table: Table, statement: Statement) -> bool:
+    """Return whether an INSERT omits a column whose default draws from a sequence."""
+    parts = statement.insert if statement.verb == "INSERT" and context.gateway.catalog.sequences else None
+    return bool(parts and parts.columns and sequence_defaults(context.gateway, table, parts.columns))
+
+
 def _in_either_form(
     context: Context,
     statement: Statement,
@@ -83,9 +96,9 @@ def _in_either_form(
     def run_short(short: Statement, given: Parameters) -> Result:
         return run(short, given) or Result((), NO_BATCH)
 
-    return run_listed(context, statement.text, parameters, run_short, find_short_list) or run(
-        statement, parameters
-    )
+    listed = find_short_list(sql := statement.text)
+    result = None if listed is None else run_without_list(context, sql, listed, parameters, run_short)
+    return result or run(statement, parameters)
 
 
 def names_rows_by_value(context: Context, statement: Statement, parameters: Parameters) -> bool:
@@ -173,8 +186,10 @@ def _is_one_off(context: Context, table: Table, sql: str) -> bool:
     # Single rows in the memtable would make each step of resharding flush it, and rarely release the GIL.
     if context.gateway.transactions.watches.covers(table.key):
         return not _SEVERAL_ROWS.search(sql)
-    if table.is_distributed:  # An upsert that its group cannot get as it is would otherwise be staged.
-        return not (_SEVERAL_ROWS.search(sql) or _UPSERT.search(sql))
+    if table.is_distributed:
+        # The general path may stage an upsert. A batch is faster, and leads to a cached route if it has a shape.
+        is_batch_first = context.connections.has_strict_upserts or fingerprint(sql) is not None
+        return not (_SEVERAL_ROWS.search(sql) or (is_batch_first and _UPSERT.search(sql)))
     if (
         _SEVERAL_ROWS.search(sql)
         or context.connections.row_guards

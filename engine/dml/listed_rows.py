@@ -28,18 +28,17 @@ if TYPE_CHECKING:
 Run = Callable[[Statement, Parameters], Result]
 
 
-def run_listed(
-    context: Context,
-    sql: str,
-    parameters: Parameters,
-    run: Run,
-    find: Callable[[str], ValueList | None] = find_value_list,
-) -> Result | None:
-    """Run a write with a long list by calling `run` with its short form, or return None. Raises errors.Error.
+def run_listed(context: Context, sql: str, parameters: Parameters, run: Run) -> Result | None:
+    """Run a write with a long list by calling `run` with its short form, or return None. Raises errors.Error."""
+    listed = find_value_list(sql)
+    return None if listed is None else run_without_list(context, sql, listed, parameters, run)
 
-    Another function may `find` other lists.
-    """
-    if (listed := find(sql)) is None or (given := listed_parameters(sql, listed, parameters)) is None:
+
+def run_without_list(
+    context: Context, sql: str, listed: ValueList, parameters: Parameters, run: Run
+) -> Result | None:
+    """Do what `run_listed` does, for a given list of any length."""
+    if (given := listed_parameters(sql, listed, parameters)) is None:
         return None
     context.execution.value_list = listed
     head, tail = sql[: listed.start], sql[listed.end :]
@@ -111,7 +110,7 @@ def list_targets(context: Context, listed: ValueList, head: str, tail: str) -> S
 
     `head` and `tail` surround the list. Raises DoubtfulError.
     """
-    width, reader = len(listed.cells), Reader(head)
+    width = len(listed.cells)
     if listed.is_relation:
         return [None] * width
     if listed.keyword == "VALUES":
@@ -122,17 +121,30 @@ def list_targets(context: Context, listed: ValueList, head: str, tail: str) -> S
         if target is None or len(target.columns) != width:
             raise DoubtfulError
         return target.columns
-    change = parse_dml(f"{head}NULL{tail}")
+    return _compared_key_columns(context, head, tail, width)
+
+
+def _compared_key_columns(context: Context, head: str, tail: str, width: int) -> list[Column]:
+    """Return the columns that IN compares with a list, if they belong to a key of the target. Raises DoubtfulError."""
+    from .keys.row_keys import row_keys  # Imported lazily: a database opens faster without it.
+
+    change, reader = parse_dml(f"{head}NULL{tail}"), Reader(head)
     table = (
         None if change is None or change.source is not None else context.gateway.find_placed(change.target)
     )
+    # Inside a subquery, a name may mean a column of another type.
+    has_query = any(
+        reader.word(at) == "SELECT" or (reader.word(at) == "FROM" and reader.symbol(at - 1) == "(")
+        for at in range(1, reader.end)
+    )
+    if table is None or not table.shard_key or has_query:
+        raise DoubtfulError
     # The planner of batches rejects the statement unless these are the columns that IN compares.
     end = reader.end - 2 - (width > 1)
-    names = [reader.lexemes[at] for at in range(end) if reader.symbol(at + 1) == "," or at == end - 1][
-        -width:
-    ]
-    known = {} if table is None else {fold(column.name): column for column in table.columns}
-    found = [known.get(fold(name.identifier)) for name in names]
-    if len(found) != width or None in found:
+    listed = [reader.lexemes[at] for at in range(end) if reader.symbol(at + 1) == "," or at == end - 1]
+    names = [fold(lexeme.identifier) for lexeme in listed[-width:]]
+    keyed = {fold(name) for key in row_keys(context.gateway, table).local for name in key.columns}
+    known = {fold(column.name): column for column in table.columns if fold(column.name) in keyed}
+    if len(names) != width or not known.keys() >= {*names}:
         raise DoubtfulError
-    return found
+    return [known[name] for name in names]

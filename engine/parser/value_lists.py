@@ -119,10 +119,10 @@ def _first_list(sql: str, *, is_long: bool = True) -> ValueList | None:
         keyword: Literal["VALUES", "IN"] = "IN" if found[0][0] in "iI" else "VALUES"
         listed = _list_at(sql, found.end(), keyword)
         if listed is not None and (not is_long or 2 * (listed.end - listed.start) >= MIN_LIST_CHARS):
-            *_, before, last = significant(sql[: found.start() + len(keyword)])
+            *before, last = significant(sql[: found.start() + len(keyword)])
             if last.kind is not Kind.WORD or last.start != found.start():
                 return None
-            return replace(listed, is_relation=keyword == "VALUES" and before.text == "(")
+            return replace(listed, is_relation=keyword == "VALUES" and before[-1].text == "(")
         if found.start() > MIN_LIST_CHARS:
             break
     return None

@@ -72,6 +72,31 @@ def test_a_short_list_of_other_values_than_keys_is_a_filter(both):
     both.check("SELECT tenant, id, amount FROM t")
 
 
+def test_a_list_that_is_no_list_of_keys_is_planned_once_at_most(both, planned):
+    both.change("UPDATE t SET amount = 2 WHERE amount IN (1, 5) AND tenant = 3")
+    assert not [text for text in planned if "rows handed in" in text]
+
+
+@pytest.mark.parametrize("more", [0, 400])
+def test_a_list_in_a_subquery_is_compared_with_the_subquerys_column(both, more):
+    listed = ", ".join(["'3.4'", *(f"'{100 + one}'" for one in range(1 + more))])
+    keys = f"SELECT 3, 3 FROM (SELECT 3::DOUBLE AS id) WHERE id IN ({listed})"
+    both.change(f"DELETE FROM t WHERE (tenant, id) IN ({keys})")
+    both.check("SELECT tenant, id FROM t")
+
+
+def test_a_list_in_a_comment_is_ignored(both):
+    both.change("DELETE -- id in (1, 2)\nFROM t WHERE tenant = 3 AND id IN (3, 33)")
+
+
+def test_short_lists_with_a_serial_key_become_point_writes(session):
+    session.execute("CREATE SEQUENCE ids")
+    session.execute("CREATE TABLE s (id INT PRIMARY KEY DEFAULT nextval('ids'), v INT)")
+    for number in range(8):
+        session.execute(f"INSERT INTO s (v) VALUES ({number}), (0)")
+    assert session.context.execution.is_point
+
+
 @pytest.mark.parametrize(("mark", "parameters"), [("7", None), ("$1", [7]), ("$n", {"n": 7})])
 def test_a_batch_that_stores_the_time_is_planned_once_and_has_one_time(both, planned, mark, parameters):
     sql = (
