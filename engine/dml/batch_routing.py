@@ -54,9 +54,8 @@ def try_batch(
     from .batches.execution import run_batch  # Imported lazily: it needs Arrow.
 
     run = partial(run_batch, context, table, rerun=rerun)
-    if _draws_keys(
-        context, table, statement
-    ):  # The fast path is to take a short list, with values drawn in advance.
+    if _draws_keys(context, table, statement):
+        # A short list must stay VALUES, so that its keys are drawn in advance and it can become a point write.
         result = run(statement, parameters)
     else:
         result = _in_either_form(context, statement, parameters, run)
@@ -155,7 +154,7 @@ def _obstacle(context: Context, table: Table) -> str:
     if table.is_reference:
         return "it uses a reference table"  # A query on another shard reads it without a flush.
     if table.is_distributed and table.global_keys:
-        return "the groups do not know of a unique key"
+        return "the distributed table has a unique key that no group can enforce alone"
     if context.temporaries.has_macros:
         return "the session has macros that may change its meaning"
     if catalog.pending is not None or catalog.uncommitted is not None:
