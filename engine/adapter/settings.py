@@ -64,6 +64,11 @@ def current_overrides(connection: duck.Connection) -> Settings:
     )
 
 
+def current_time_zone(connection: duck.Connection) -> str:
+    """Return the name of a connection's time zone. Raises errors.Error."""
+    return str(duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")[0][0])
+
+
 def digest(connection: duck.Connection) -> str:
     """Return a SHA-256 of a connection's settings, to test that a query means the same on two. Raises errors.Error."""
     import hashlib  # Imported lazily: it loads OpenSSL.

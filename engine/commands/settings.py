@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 
-from ..adapter import duck
 from ..admin.system_tables.population import fill_system_tables
 from ..errors import NotSupportedError, ProgrammingError
 from ..executor.context import Context
@@ -14,8 +13,7 @@ from ..executor.settings.duckdb_settings import apply_setting
 from ..executor.settings.security_settings import is_security_setting
 from ..gateway.introspection import table_inspection
 from ..gateway.results.result import Result
-from ..gateway.settings.setting_macros import READABLE, VARIABLE
-from ..interruption import uninterruptible
+from ..gateway.settings.setting_macros import READABLE
 from ..parser.configuration import Configuration
 from ..parser.consistency import Consistency
 from ..parser.dialect import Dialect
@@ -48,10 +46,9 @@ def setting(context: Context, statement: Statement, parameters: Parameters) -> R
     fill_system_tables(context.gateway, sql)
     if parsed.verb == "LOAD":
         context.gateway.note_foreign_functions()
-    with context.gateway.settings.changes:
-        result = apply_setting(context.gateway, context.connections, parsed)
+    result = apply_setting(context.gateway, context.connections, parsed)
     if parsed.scope == "VARIABLE" and "." in parsed.name:
-        context.security.read_variable(parsed.name)
+        context.session.variables.read_back(parsed.name)
     return result
 
 
@@ -163,10 +160,6 @@ def assign_setting(context: Context, name: str, value: str) -> None:
         context.gateway.publish_setting(name, value)
         return
     context.settings.assign(name, value)
-    repeated = f"SET VARIABLE {VARIABLE} = CAST($1 AS MAP(VARCHAR, VARCHAR))"
-    with uninterruptible():  # Else a statement_timeout that is too short could not be lengthened again.
-        duck.execute(context.connections.gateway, repeated, [context.settings.own])
-        context.connections.apply_to_shards(VARIABLE, repeated, [context.settings.own])
 
 
 def _seconds(name: str, value: str) -> float | None:

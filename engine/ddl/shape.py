@@ -84,7 +84,7 @@ def _with_keys(shape: Shape, columns_sql: str) -> Shape:
 
 def _check_binds_anywhere(connections: SessionConnections, columns: tuple[str, int]) -> None:
     """Refuse a constraint or a generated column that only this session's settings let DuckDB bind."""
-    settings = connections.nondefault_settings(connections.settings_version())
+    settings = connections.nondefault_settings()
     if settings == for_tables(settings):
         return
     with closing(connections.instance.cursor()) as connection:

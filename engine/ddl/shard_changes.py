@@ -48,7 +48,7 @@ def change_shards(
     before = gateway.catalog
     number = before.version + 1
     recorded: Catalog | None = None
-    settings = connections.nondefault_settings(gateway.settings.version)
+    settings = connections.nondefault_settings()
     writers: Writers = {}
     try:
         with connections.transactions.atomic(sorted(statements)) as writers:

@@ -47,14 +47,14 @@ class CachedPlans:
             stamp.catalog is not gateway.catalogs.current
             or stamp.names is not gateway.names_epoch
             or stamp.temporaries_revision != context.temporaries.revision
-            or stamp.settings_version != gateway.settings.version
+            or stamp.settings_version != context.connections.settings_version
             or stamp.settings_revision != context.settings.revision
         ):
             stamp = self._stamp = Stamp(
                 gateway.catalog,
                 gateway.names_epoch,
                 context.temporaries.revision,
-                gateway.settings.version,
+                context.connections.settings_version,
                 context.settings.revision,
             )
             self._plans.clear()

@@ -128,7 +128,7 @@ class _RoutedQuery:
         sql, literals, parameters = bound
         if (selected := self.route.bind(parameters or None, literals)) is None:
             return None
-        context.security.prepare_for(handle.sql)
+        context.session.variables.prepare_for(handle.sql)
         if self.may_read_files is not None:
             context.connections.permit_files(is_permitted=self.may_read_files)
         if context.session.activity.pass_admission():

@@ -31,7 +31,7 @@ def join_transaction(
     try:
         temporary.refresh_temporaries(context)
         if own.explicit is None or own.explicit.state is State.ACTIVE:
-            context.security.prepare_for(statement.written)
+            context.session.variables.prepare_for(statement.written)
         _take_group_snapshot(context, statement)
         if own.snapshots.is_held:
             layout_changes.check_snapshot(context, statement)

@@ -169,7 +169,7 @@ def _run(
         targets = write_targets(context.gateway, statement, parameters)
         for target in targets:
             derived_tables.check_write(context, target.table, sql)
-            context.security.prepare_for(
+            context.session.variables.prepare_for(
                 " ".join(column.default or "" for column in insertable_columns(gateway, target.table))
             )
         locks_reads = transaction.isolation is Isolation.SERIALIZABLE or (

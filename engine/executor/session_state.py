@@ -11,6 +11,7 @@ from ..cache import BoundedCache
 from ..gateway.binder import GatewayBinder
 from ..gateway.connections import SessionConnections
 from ..gateway.connections.parse_cache import ParseCache
+from ..gateway.connections.session_connections import SETTING_PREFIX
 from ..gateway.gateway import Gateway
 from ..gateway.schema.collations import Collations
 from ..gateway.services.sessions import Client
@@ -18,6 +19,7 @@ from ..lazy import dataclass
 from ..parser.dialect import Dialect
 from .settings.security_settings import SecuritySettings
 from .settings.session_settings import SessionSettings
+from .settings.setting_variables import SettingVariables
 from .statement_state import Activity
 from .temporary_objects import TemporaryObjects
 
@@ -58,13 +60,16 @@ class SessionState:
             gateway.transactions,
             name,
             before_commit=gateway.sequences.settle,
-            settings_version=lambda: gateway.settings.version,
+            global_settings=gateway.settings,
         )
         self.settings = SessionSettings()
         self.temporaries = TemporaryObjects()
-        self.security = SecuritySettings(gateway, connections, self.settings, self.temporaries, client)
+        self.security = SecuritySettings(gateway, connections, self.settings, client)
+        self.variables = SettingVariables(
+            gateway, connections, self.settings, self.security, self.temporaries
+        )
         self.activity = Activity(name)
-        self.parsed = ParseCache(gateway)
+        self.parsed = ParseCache(connections)
         self.collations = Collations(partial(connections.reader, None), lambda: gateway.catalog.grouped)
         self.binder = GatewayBinder(
             lambda: connections.gateway,
@@ -96,7 +101,8 @@ class SessionState:
     @property
     def time_zone_settings(self) -> object:
         """Return the session's and the global setting of the time zone, for comparison. This runs no query."""
-        return self.connections.settings.get(" timezone"), self.gateway.settings.duckdb.get("timezone")
+        own = self.connections.settings.get(f"{SETTING_PREFIX}timezone")
+        return own, self.gateway.settings.duckdb.get("timezone")
 
     def note_drawn(self, value: int | None) -> None:
         """Record the session's most recent sequence value, or None if that is no longer known."""

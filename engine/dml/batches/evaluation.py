@@ -90,7 +90,7 @@ class Evaluation:
         """Evaluate the source, after having DuckDB validate it if the plan is new."""
         context, plan, target = self.context, self.plan, self.plan.target
         check_parameters(self.statement.numbered.text, self.parameters)
-        context.security.prepare_for(" ".join(target.defaults.values()))
+        context.session.variables.prepare_for(" ".join(target.defaults.values()))
         last_value.before_write(context, self.statement)
         if plan.is_bound and self._uploaded is not None and self._is_finished():
             self.source, self._is_valid = as_source(plan, self._uploaded), True
@@ -185,7 +185,7 @@ class Evaluation:
                 connections.gateway, query, parameters, max_rows + 1, plain_texts=True, is_plain=is_plain
             )
         else:
-            settings = connections.nondefault_settings(self.context.gateway.settings.version)
+            settings = connections.nondefault_settings()
             stream = query_batch(
                 connections.gateway,
                 query,

@@ -87,7 +87,7 @@ def planned(context: Context, table: Table, statement: Statement, parameters: Pa
         raise UnsupportedError("it has too many rows")
     with declining():
         plan = batch_plans(context.gateway).find(context, table, statement, parameters, rows)
-    target, settings = plan.target, connections.nondefault_settings(context.gateway.settings.version)
+    target, settings = plan.target, connections.nondefault_settings()
     if (without_time(settings) and (target.checks or target.generated)) or (settings and target.is_zoned):
         raise UnsupportedError("a flush would check its rows under other settings")
     if any(name == "default_collation" for name, _ in settings):

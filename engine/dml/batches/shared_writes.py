@@ -98,7 +98,7 @@ def _kind(evaluation: Evaluation, values: KeyValues) -> Hashable | None:
         return None
     # The types of a source can depend on its values, and casting them to those of another would change these.
     source = values.rows.schema if plan.merge.source_alias else None
-    return plan, source, connections.nondefault_settings(context.gateway.settings.version)
+    return plan, source, connections.nondefault_settings()
 
 
 class _Leader:

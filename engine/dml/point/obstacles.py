@@ -19,7 +19,7 @@ def fallback_reason(context: Context, plan: PointPlan, sql: str) -> str:
     """Return why the session cannot run a plan on the primary key fast path now, or "" if it can."""
     if context.settings.own.get(FAST_PATH) == "off":
         return f"{FAST_PATH} is off"
-    settings = context.connections.nondefault_settings(context.gateway.settings.version)
+    settings = context.connections.nondefault_settings()
     if not context.plans_are_shared or (settings and (plan.is_zoned or without_time(settings))):
         return "the session has macros or settings that may change its meaning"
     if plan.columns and (context.settings.emulated or _needs_arrow(context, plan, sql)):
@@ -47,7 +47,7 @@ def fallback_reason(context: Context, plan: PointPlan, sql: str) -> str:
 
 def is_utc(context: Context) -> bool:
     """Return whether a session that may use the fast path has the time zone UTC."""
-    return not context.connections.nondefault_settings(context.gateway.settings.version)
+    return not context.connections.nondefault_settings()
 
 
 def _needs_arrow(context: Context, plan: PointPlan, sql: str) -> bool:

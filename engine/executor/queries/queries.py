@@ -286,9 +286,9 @@ def cache_key(context: Context, sql: str, parameters: Parameters) -> str | None:
     from ...planner.cache import plan_key
 
     key = plan_key(sql, parameters) if context.plans_are_shared else None
-    if key is not None and context.gateway.settings.version:
+    if key is not None and context.connections.settings_version:
         # A plan contains types, which depend on settings such as `integer_division`.
-        deviating = context.connections.nondefault_settings(context.gateway.settings.version)
+        deviating = context.connections.nondefault_settings()
         key += "".join(f"\0{name}={value}" for name, value in without_time(deviating))
     return key
 

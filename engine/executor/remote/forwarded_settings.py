@@ -6,10 +6,12 @@ from typing import TYPE_CHECKING
 
 from ...adapter import duck
 from ...adapter.settings import BASELINE
+from ...gateway.connections.session_connections import SETTING_PREFIX
 from ...parser.configuration import parse_configuration
 from ...parser.lexer import first_word
 from ...types import Parameters, quote_identifier, quote_string
-from ..settings.security_settings import NO_ROLE, ROLE, ROW_SECURITY, variable_sql
+from ..settings.security_settings import NO_ROLE, ROLE, ROW_SECURITY
+from ..settings.setting_variables import variable_sql
 
 if TYPE_CHECKING:
     from ..session_state import SessionState
@@ -42,7 +44,7 @@ def _inherited(state: SessionState) -> dict[str, Setting]:
     """Return as session settings those global ones of this node that decide what the session's statements mean."""
     shared, found = state.gateway.settings, dict[str, Setting]()
     for name in sorted(shared.changed_names & _AFFECT_RESULTS):
-        own = state.connections.settings.get(key := f" {name}")
+        own = state.connections.settings.get(key := SETTING_PREFIX + name)
         if own is None or parse_configuration(own[0]).resets:
             value = shared.duckdb.get(name)
             sql = f"RESET SESSION {name}" if value is None else f"SET SESSION {name} = {quote_string(value)}"
@@ -53,11 +55,11 @@ def _inherited(state: SessionState) -> dict[str, Setting]:
 def settings_with_role(state: SessionState) -> dict[str, Setting]:
     """Return the session's settings with its role and policy variables, for a node that checks privileges itself."""
     security, found = state.security, settings(state)
-    for name in security.variables.keys() - security.values.keys():
+    for name in state.variables.custom.keys() - security.values.keys():
         found.pop(_VARIABLE_PREFIX + name, None)  # The remote node has the locked settings in its catalog.
     for name, value in security.values.items():
         key = _VARIABLE_PREFIX + name
-        is_typed = key in found and found[key][1] is not None and security.variables.get(name) == value
+        is_typed = key in found and found[key][1] is not None and state.variables.custom.get(name) == value
         if "." in name and not is_typed:
             found[key] = variable_sql(name, value), None
     if ROW_SECURITY in security.values and state.gateway.catalog.access.row_security:

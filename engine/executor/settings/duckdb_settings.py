@@ -1,8 +1,10 @@
 """Applies SET, RESET and PRAGMA of DuckDB's own settings to the right connections of a session.
 
-As in DuckDB, a session setting applies wherever the session's statements run, and a global one to all sessions. No
-setting changes how the node replays its WAL or writes its files, and harmful values are rejected. `setting_classes.py`
-classifies the settings, and `emulated_settings.py` has those that duckraft implements itself.
+As in DuckDB, a session setting applies wherever the session's statements run, and a global one to all sessions. A
+variable, the time zone and the like outdate no other session's plans.
+
+No setting changes how the node replays its WAL or writes its files, and harmful values are rejected.
+`setting_classes.py` classifies the settings, and `emulated_settings.py` has those that duckraft implements itself.
 """
 
 from __future__ import annotations
@@ -12,58 +14,83 @@ from pathlib import Path
 from tempfile import TemporaryFile
 
 from ...adapter import duck
-from ...adapter.settings import BASELINE
 from ...disk.directory import file_error
 from ...errors import NotSupportedError, OperationalError, ProgrammingError
 from ...gateway.connections import SessionConnections
+from ...gateway.connections.session_connections import SETTING_PREFIX
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result, columns_of
 from ...monitoring.host.memory import default_memory_limit
 from ...parser.configuration import Configuration
 from ...types import quote_identifier, quote_string
-from .setting_classes import NEUTRAL, REFUSED, SESSION_ONLY, canonical
+from .setting_classes import NEUTRAL, REFUSED, SESSION_BY_DEFAULT, SESSION_ONLY, canonical
 
-_ON_ALL_CONNECTIONS = SESSION_ONLY | frozenset(map(str.lower, BASELINE))
-"""A write that runs on a shard has the session's value of these, too."""
+_CURRENT_VALUE = "SELECT CAST(system.main.current_setting(?) AS VARCHAR)"
 _BYTEWISE_COLLATIONS = frozenset({"", "binary", "c", "posix", "default"})
 
 
 def apply_setting(gateway: Gateway, connections: SessionConnections, parsed: Configuration) -> Result:
     """Run a SET, RESET or PRAGMA of a setting that is DuckDB's. Raises errors.Error."""
+    name = canonical(parsed.name)
+    is_local = name in SESSION_ONLY or (name in SESSION_BY_DEFAULT and parsed.scope != "GLOBAL")
+    if parsed.scope != "VARIABLE" and not (parsed.assigns and is_local):
+        with gateway.settings.changes:
+            return _apply_in_any_scope(gateway, connections, parsed)
+    try:
+        if parsed.scope == "VARIABLE":
+            _apply_variable(gateway, connections, parsed)
+        else:
+            _apply_to_session(connections, parsed, name)
+    finally:  # A canceled statement may have reached some of the connections.
+        connections.note_changed_setting()
+    return Result((), parsed.verb)
+
+
+def _apply_variable(gateway: Gateway, connections: SessionConnections, parsed: Configuration) -> None:
+    """Set or reset a variable on the session's connections."""
+    # Its value may come from a query, which runs here as it is.
+    gateway.transactions.flush_memtables(connections.snapshots.used_shards())
+    duck.execute(connections.gateway, parsed.text)
+    if parsed.verb == "SET":
+        _propagate_variable(connections, parsed.name)
+    else:
+        connections.apply_to_shards(f"VARIABLE {parsed.name}", parsed.text)
+
+
+def _apply_to_session(connections: SessionConnections, parsed: Configuration, name: str) -> None:
+    """Set or reset a setting of the session on its connections. Those opened later get the same value."""
+    sql = _for_session(parsed, name) if name in SESSION_ONLY else parsed.text
+    duck.execute(connections.gateway, sql)
+    if parsed.constant is None and not parsed.resets:  # An expression may have another value next time.
+        ((value,),) = duck.rows(connections.gateway, _CURRENT_VALUE, [name])
+        sql = f"SET SESSION {name} = {'NULL' if value is None else quote_string(value)}"
+    connections.apply_to_shards(SETTING_PREFIX + name, sql)
+
+
+def _apply_in_any_scope(gateway: Gateway, connections: SessionConnections, parsed: Configuration) -> Result:
+    """Run a statement that may concern all sessions, and ask DuckDB whether it did."""
     sql, verb, scope, name = parsed.text, parsed.verb, parsed.scope, parsed.name
-    if parsed.assigns and scope != "VARIABLE":
+    if parsed.assigns:
         name = canonical(name)
         _check_is_classified(name)
         if verb != "RESET":
             _check_is_harmless(name, parsed)
-        if name in SESSION_ONLY:
-            sql = _for_session(parsed, name)
-        elif name == "temp_directory":
+        if name == "temp_directory":
             sql = _checked_temp_directory(gateway, connections.gateway, parsed)
         elif name == "enable_external_access" and verb != "RESET":
             _keep_access_to_shards(gateway, connections.gateway)
-    if scope == "VARIABLE":  # Its value may come from a query, which runs here as it is.
-        gateway.transactions.flush_memtables(connections.snapshots.used_shards())
     was_local = _is_local(connections.gateway, name)
     duck.execute(connections.gateway, sql)
     columns = columns_of(connections.gateway)
     if verb == "PRAGMA" and [column.name for column in columns] != ["Success"]:
         return Result(columns, verb, source=connections.gateway)
     is_local = was_local or _is_local(connections.gateway, name)
-    is_shared = parsed.assigns and (scope == "GLOBAL" or not is_local)
-    if is_shared and scope != "VARIABLE" and name not in SESSION_ONLY:
+    if parsed.assigns and (scope == "GLOBAL" or not is_local):
         _record_global(gateway, name, assigned_value(connections.gateway, parsed))
     if name == "threads":
         gateway.threads = duck.thread_count(connections.gateway)
-    if scope == "VARIABLE" and verb == "SET":
-        _propagate_variable(connections, name)
-    elif scope != "GLOBAL" and (
-        name in _ON_ALL_CONNECTIONS
-        or scope == "VARIABLE"
-        or is_local
-        or (verb == "PRAGMA" and not parsed.assigns)
-    ):
-        connections.apply_to_shards(f"VARIABLE {name}" if scope == "VARIABLE" else f" {name}", sql)
+    if scope != "GLOBAL" and (is_local or (verb == "PRAGMA" and not parsed.assigns)):
+        connections.apply_to_shards(SETTING_PREFIX + name, sql)
     gateway.settings.note_change()
     return Result((), verb)
 
@@ -94,7 +121,7 @@ def _check_is_classified(name: str) -> None:
         raise NotSupportedError(
             f'cannot set "{name}": {REFUSED[name]}', hint="Use standalone DuckDB to test this setting."
         )
-    if name in NEUTRAL or name in SESSION_ONLY:
+    if name in NEUTRAL:
         return
     listed = "FROM system.main.duckdb_settings(include_all := true) WHERE lower(name) = ?"
     with closing(duck.open_instance(threads=1)) as without_extensions:

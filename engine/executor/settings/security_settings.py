@@ -1,8 +1,8 @@
 """Holds what decides which rows a session may see: `role`, `row_security`, and custom settings like `app.tenant`.
 
-A connection pool changes them for each request, so a change does not involve DuckDB. Custom settings are copied into
-DuckDB's variables only before a statement that may read those. Each use checks the role's membership and applies locked
-settings, so nothing that a session stores here can give it more than the catalog allows.
+A connection pool changes them for each request, so a change does not involve DuckDB (`setting_variables.py`). Each use
+checks the role's membership and applies locked settings, so nothing that a session stores here can give it more than
+the catalog allows.
 """
 
 from __future__ import annotations
@@ -12,40 +12,26 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ...access.visibility import VISIBLE_ROLES
-from ...adapter import duck
 from ...errors import NotSupportedError, ProgrammingError
-from ...lazy import regex
 from ...parser.configuration import Configuration
-from ...parser.session_functions import CURRENT_USER, SESSION_USER
 from ...parser.setting_values import boolean
 from ...settings import Setting
-from ...types import quote_identifier, quote_string
 
 if TYPE_CHECKING:
-    from ...catalog.model import Catalog
     from ...gateway.connections import SessionConnections
     from ...gateway.gateway import Gateway
     from ...gateway.services.sessions import Client
     from ...transactions.transaction import Transaction
-    from ..temporary_objects import TemporaryObjects
     from .session_settings import SessionSettings
 
 ROLE, ROW_SECURITY, NO_ROLE = "role", "row_security", "none"
 DEFAULTS = {ROLE: NO_ROLE, ROW_SECURITY: "on"}
 _ROW_SECURITY = Setting(ROW_SECURITY, "on", boolean())
-_SYSTEM_RELATION = regex(r"(?i)\b(?:duckraft(?:_pg|_information)?|show)\b")
 
 
 def is_security_setting(name: str) -> bool:
     """Return whether a lowercase name is `role`, `row_security` or a custom setting."""
     return "." in name or name in DEFAULTS
-
-
-def variable_sql(name: str, value: str | None) -> str:
-    """Return the statement that sets a variable to a string, or resets it for None."""
-    variable = f"VARIABLE {quote_identifier(name)}"
-    return f"RESET {variable}" if value is None else f"SET {variable} = {quote_string(value)}"
 
 
 class SecuritySettings:
@@ -56,31 +42,24 @@ class SecuritySettings:
         gateway: Gateway,
         connections: SessionConnections,
         settings: SessionSettings,
-        temporaries: TemporaryObjects,
         client: Client,
     ) -> None:
         self._gateway = gateway
         self._connections = connections
         self._settings = settings
-        self._temporaries = temporaries
         self.client = client
         """This is the client that the session serves, with the role of its SET ROLE."""
         self.may_read_files = False
         """This says whether DuckDB may let a remote client's last checked statement read files."""
         self.values: dict[str, str | None] = {}
         """The session has set these values. None marks a setting that it has reset."""
-        self.variables: dict[str, str | None] = {}
-        """DuckDB's variables have these values."""
         self.local_in: Transaction | None = None
         """This transaction has used SET LOCAL."""
         self._outer: dict[str, str | None] = {}
-        self._definitions: tuple[Catalog | None, bool] = (None, False)
-        self._unread = {CURRENT_USER, SESSION_USER, VISIBLE_ROLES}
-        """Every user has these settings, so they become variables only once some SQL has named them."""
 
     def get(self, name: str) -> str | None:
         """Return a setting's locked value, or else the session's, or else its default, or None if it has none."""
-        value = self._locked().get(name, self.values.get(name))
+        value = self.locked().get(name, self.values.get(name))
         return DEFAULTS.get(name) if value is None else value
 
     def checked(self, name: str, value: str, catch_up: Callable[[], None]) -> str:
@@ -103,7 +82,7 @@ class SecuritySettings:
 
     def check_unlocked(self, name: str) -> None:
         """Raise ProgrammingError (42501) for a locked setting. Another node may repeat one, to no effect."""
-        if name in self._locked() and not self.client.node:
+        if name in self.locked() and not self.client.node:
             raise ProgrammingError(
                 f'permission denied to set parameter "{name}"',
                 sqlstate="42501",
@@ -175,57 +154,6 @@ class SecuritySettings:
         """Record whether the statement that is being checked may read files."""
         self.may_read_files = is_permitted
 
-    def read_variable(self, name: str) -> None:
-        """Copy a DuckDB variable into the custom setting of that name, after SET VARIABLE. Raises errors.Error."""
-        sql = f"SELECT CAST(system.main.getvariable({quote_string(name)}) AS VARCHAR)"
-        ((self.variables[name],),) = duck.rows(self._connections.gateway, sql)
-        self.assign(name, self.variables[name])
-
-    def prepare_for(self, sql: str) -> None:
-        """Copy custom settings such as `app.tenant` into DuckDB's variables, if the SQL may read variables.
-
-        It may do so through a view or macro. Raises errors.Error.
-        """
-        if not (self.values or self.client.user):
-            return
-        if self._definitions[0] is not (catalog := self._gateway.catalog):
-            texts = [definition.sql for definition in catalog.definitions if _reads_variables(definition.sql)]
-            self._definitions = catalog, bool(texts)
-            self._unread = {name for name in self._unread if not any(_may_read(text, name) for text in texts)}
-        if _reads_variables(sql):
-            self._unread = {name for name in self._unread if not _may_read(sql, name)}
-        elif not (self._definitions[1] or self._temporaries.has_state):
-            return
-        self._update_variables()
-
-    def _update_variables(self) -> None:
-        """Copy the changed custom settings into DuckDB's variables on all of the session's connections."""
-        connections = self._connections
-        for name in (
-            {*self.values, *self.variables, *self._locked()}
-            - DEFAULTS.keys()
-            - (self._unread - self.values.keys())
-        ):
-            if (value := self.get(name)) != self.variables.get(name):
-                self.variables[name] = "\0"  # The value stays unknown if a connection fails.
-                duck.execute(connections.gateway, sql := variable_sql(name, value))
-                connections.apply_to_shards(f"VARIABLE {name}", sql)
-                self.variables[name] = value
-                self._gateway.settings.note_change()
-
-    def _locked(self) -> dict[str, str]:
+    def locked(self) -> dict[str, str]:
         """Return the settings whose values are fixed for the session's user and role, by name."""
         return self._gateway.access.locked_settings(self.client)
-
-
-def _reads_variables(sql: str) -> bool:
-    """Return whether the SQL mentions `getvariable` or `duckdb_variables`, or may list roles."""
-    folded = sql.lower()
-    if "getvariable" in folded or "duckdb_variables" in folded:
-        return True
-    return ("duckraft" in folded or "show" in folded) and _may_read(sql, VISIBLE_ROLES)
-
-
-def _may_read(sql: str, name: str) -> bool:
-    """Return whether the SQL names a built-in setting, or a system relation that reads it."""
-    return _SYSTEM_RELATION.search(sql) is not None if name == VISIBLE_ROLES else name in sql

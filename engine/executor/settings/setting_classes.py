@@ -90,6 +90,9 @@ SESSION_ONLY = words(
 )
 """These settings reach only the session's connections. Globally, they would fail or reorder internal statements."""
 
+SESSION_BY_DEFAULT = SESSION_ONLY | words(_VALUES)
+"""These settings have session scope unless a statement says GLOBAL, so DuckDB need not be asked, which takes 4 ms."""
+
 REFUSED = {"debug_verification_mode": "it would apply to every database in this process"}
 """This maps each rejected setting to the reason."""
 

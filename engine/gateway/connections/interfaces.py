@@ -17,8 +17,6 @@ if TYPE_CHECKING:
 class Connections(Protocol):
     """These are a session's DuckDB connections (`session_connections.py`)."""
 
-    settings_version: Callable[[], int]
-
     @property
     def gateway(self) -> duck.Connection:
         """Return the session's DuckDB connection that sees all shards, after registering any uploaded rows on it."""
@@ -36,8 +34,8 @@ class Connections(Protocol):
     def detach_connection(self, source: object) -> duck.Connection:
         """Detach a connection from the session for a result that still reads from it. The recipient must close it."""
 
-    def nondefault_settings(self, version: int) -> settings.Settings:
-        """Return the non-default settings that are logged with writes. `version` is the gateway's settings version."""
+    def nondefault_settings(self) -> settings.Settings:
+        """Return the non-default settings that are logged with writes."""
 
 
 class Scope(Protocol):

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections import OrderedDict
 
 from ...adapter import duck
-from ..gateway import Gateway
+from .session_connections import SessionConnections
 
 CAPACITY = 262_144
 """This limits the total characters of all cached texts. Their syntax trees are many times larger."""
@@ -22,10 +22,10 @@ CAPACITY = 262_144
 class ParseCache:
     """This is an LRU cache of parsed statements by text. Only its session's thread uses it."""
 
-    def __init__(self, gateway: Gateway, capacity: int = CAPACITY) -> None:
-        self._gateway = gateway
+    def __init__(self, connections: SessionConnections, capacity: int = CAPACITY) -> None:
+        self._connections = connections
         self._capacity = capacity
-        self._version = gateway.settings.version
+        self._version = connections.settings_version
         self._characters = 0
         self._statements: OrderedDict[str, duck.Statement | None] = OrderedDict()
 
@@ -34,7 +34,7 @@ class ParseCache:
 
     def statement(self, connection: duck.Connection, text: str) -> duck.Statement | None:
         """Return DuckDB's parse of SQL from an LRU cache, or None if it has several statements. Raises errors.Error."""
-        version = self._gateway.settings.version
+        version = self._connections.settings_version
         if version != self._version:
             self._statements.clear()
             self._characters = 0

@@ -24,6 +24,7 @@ from ...transactions.transactions import Transactions
 from ...types import Parameters
 from ...wal.rows import INPUT_ROWS
 from ..introspection.user_catalog import SEARCH_PATH
+from ..settings.global_settings import GlobalSettings
 from .transactions import SessionTransactions
 
 if TYPE_CHECKING:
@@ -34,6 +35,9 @@ if TYPE_CHECKING:
 PROFILING = "duckraft_profiling"
 """This is the key of the setting that turns profiling on or off for all connections of a session."""
 
+SETTING_PREFIX = " "
+"""The key of one of DuckDB's settings is this and its name, so that it differs from those of variables."""
+
 _NOTICES_MAX = 100
 """A session retains at most this many unread notices."""
 
@@ -41,8 +45,8 @@ _NOTICES_MAX = 100
 class SessionConnections:
     """These are the DuckDB connections of one session, all to the same instance.
 
-    `session` is its name, and `SessionTransactions` describes `before_commit`. `settings_version` returns a number that
-    changes whenever any session changes a DuckDB setting.
+    `session` is its name, and `SessionTransactions` describes `before_commit`. Without `global_settings`, the
+    connections are for work that no SET concerns.
     """
 
     def __init__(
@@ -51,13 +55,14 @@ class SessionConnections:
         transactions: Transactions,
         session: str = "",
         before_commit: Callable[[], None] = lambda: None,
-        settings_version: Callable[[], int] = lambda: 0,
+        global_settings: GlobalSettings | None = None,
     ) -> None:
         self.instance = instance
         """All sessions share this root connection. It is used here only to open new ones."""
         self.transactions = SessionTransactions(self, transactions, session, before_commit)
         self.snapshots = self.transactions.snapshots
-        self.settings_version = settings_version
+        self._global_settings = global_settings or GlobalSettings()
+        self._changed_settings = 0
         self._may_read_files: bool | None = True
         """This is None if a failed transaction has left the connections with different file access."""
         self._gateway = self._new_gateway()
@@ -68,7 +73,7 @@ class SessionConnections:
         self._settings: dict[str, tuple[str, Parameters]] = {}
         self._zone: tuple[int, str] | None = None
         self._deviating: tuple[int, settings.Settings] | None = None
-        self._digest: tuple[int, str] | None = None
+        self._digest: tuple[tuple[int, int], str] | None = None
         self.on_interrupt: set[Callable[[], None]] = set()
         """These callbacks pass an interrupt on to other parts of the running statement, such as its streams."""
         self.notices: deque[Notice] = deque(maxlen=_NOTICES_MAX)
@@ -235,27 +240,48 @@ class SessionConnections:
         """Return whether SQL consumes uploaded rows, so that it cannot run again."""
         return INPUT_ROWS in sql and (self.uploaded_rows is None or self.uploaded_rows.in_memory is None)
 
-    def nondefault_settings(self, version: int) -> settings.Settings:
-        """Return the non-default settings that are logged with writes. `version` is the gateway's settings version."""
+    @property
+    def settings_version(self) -> int:
+        """Return a number that grows when a DuckDB setting or variable changes, globally or in this session."""
+        return self._global_settings.version + self._changed_settings
+
+    def note_changed_setting(self) -> None:
+        """Outdate everything that depends on a DuckDB setting or variable, in this session only."""
+        self._changed_settings += 1
+
+    def nondefault_settings(self) -> settings.Settings:
+        """Return the non-default settings that are logged with writes. Raises errors.Error."""
+        version = self.settings_version
         if self._deviating is None or self._deviating[0] != version:
-            self._deviating = version, settings.current_overrides(self.gateway)
+            self._deviating = version, self._read_settings(settings.current_overrides)
         return self._deviating[1]
 
     def time_zone(self) -> str:
-        """Return the session's time zone. This does not disturb an open result. Raises errors.Error."""
-        version = self.settings_version()
+        """Return the session's time zone. Raises errors.Error."""
+        version = self.settings_version
         if self._zone is None or self._zone[0] != version:
-            with self.reader(None) as connection:
-                self._zone = (
-                    version,
-                    duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")[0][0],
-                )
+            self._zone = version, self._read_settings(settings.current_time_zone)
         return self._zone[1]
 
+    def _read_settings[T](self, read: Callable[[duck.Connection], T]) -> T:
+        """Return what `read` finds in DuckDB's settings. Sessions that have set the same ones share the result.
+
+        This does not disturb an open result.
+        """
+        own = [sql for key, (sql, _) in self._settings.items() if key.startswith(SETTING_PREFIX)]
+
+        def compute() -> T:
+            with closing(duck.cursor(self.instance)) as connection:
+                for sql in own:
+                    duck.execute(connection, sql)
+                return read(connection)
+
+        return self._global_settings.cached((read, *own), compute)
+
     def settings_digest(self, changes: int) -> str:
-        """Return a digest of the session's DuckDB settings. `changes` counts the setting changes of all sessions."""
-        if self._digest is None or self._digest[0] != changes:
-            self._digest = changes, settings.digest(self.gateway)
+        """Return a digest of the session's DuckDB settings. `changes` counts the changes of global ones."""
+        if self._digest is None or self._digest[0] != (changes, self.settings_version):
+            self._digest = (changes, self.settings_version), settings.digest(self.gateway)
         return self._digest[1]
 
     @property

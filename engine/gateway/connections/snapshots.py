@@ -466,7 +466,7 @@ class SessionSnapshots:
 
     def _rebuild(self, writers: Sequence[ShardWriter]) -> None:
         """Replay the transaction's recorded operations on writers that were restarted on a newer snapshot."""
-        own = self._connections.nondefault_settings(self._connections.settings_version())
+        own = self._connections.nondefault_settings()
         for writer in writers:
             writer.rebuild(own)
 

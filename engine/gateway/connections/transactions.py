@@ -563,7 +563,7 @@ class SessionTransactions:
 
     def nondefault_settings(self) -> Settings:
         """Return the session's non-default DuckDB settings that are logged with writes."""
-        return self._connections.nondefault_settings(self._connections.settings_version())
+        return self._connections.nondefault_settings()
 
     def _writer(self, transaction: Transaction, number: int, *, is_certain: bool) -> ShardWriter:
         """Return the transaction's writer for a shard, creating it and its DuckDB transaction on first use."""

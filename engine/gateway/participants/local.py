@@ -210,7 +210,7 @@ class LocalParticipant:
     def prepare_load(self, table: Table) -> None:
         """Read the settings to log with a load now, before its query occupies the gateway connection."""
         del table
-        self._load_settings = self._connections.nondefault_settings(self._gateway.settings.version)
+        self._load_settings = self._connections.nondefault_settings()
 
     @contextmanager
     def loader(self, write: Write, chunk_bytes: int) -> Iterator[Loader]:
@@ -311,7 +311,7 @@ class LocalParticipant:
         """Return the settings with which a statement must be replayed."""
         found = self._load_settings
         if found is None:
-            found = self._connections.nondefault_settings(self._gateway.settings.version)
+            found = self._connections.nondefault_settings()
         if found and not mentions_time_zone(sql, (column.type for column in table.columns), parameters):
             return without_time(found)
         return found

@@ -1,10 +1,16 @@
-"""Holds the global settings that all sessions of a database share, and counts the changes to any setting."""
+"""Holds the global settings that all sessions of a database share, and counts their changes."""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Hashable
+from typing import Any, cast
+
+from ...cache import BoundedCache
 from ...lazy import dataclass
 from ...types import quote_string
 from ..shards.write_counters import ChangeCounter
+
+_DERIVED_MAX = 256
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,9 +39,17 @@ class GlobalSettings:
         self.emulated: dict[str, Value] = {}
         """These global DuckDB settings were set, and duckraft emulates them."""
         self.version = 0
-        """This counts how often any session has changed a DuckDB setting or variable."""
+        """This counts the changes of DuckDB's settings that may concern all sessions."""
         self.changes = ChangeCounter()
-        """This also counts setting changes, and detects one that is in progress."""
+        """This also counts them, and detects one that is in progress."""
+        self._derived: BoundedCache[Hashable, Any] = BoundedCache(_DERIVED_MAX)
+
+    def cached[T](self, key: Hashable, compute: Callable[[], T]) -> T:
+        """Return a value that depends only on `key` and on DuckDB's global settings, and is never None."""
+        versioned = self.version, key
+        if (value := self._derived.get(versioned)) is None:
+            value = self._derived[versioned] = compute()
+        return cast("T", value)
 
     def note_change(self) -> None:
         """Outdate everything that depends on a DuckDB setting, in all sessions."""

@@ -13,7 +13,7 @@ from ...types import fold, quote_string
 from .archive_settings import ARCHIVE_SETTINGS
 
 VARIABLE = "duckraft_settings"
-"""This variable of the session's gateway connection has the values that differ from the defaults."""
+"""This variable has the session's values that differ from the defaults, before SQL that `may_read_settings`."""
 
 
 READER = "duckraft_option"
@@ -49,6 +49,12 @@ def rows_sql(values: Mapping[str, str]) -> str:
         f" 'VARCHAR' AS input_type, s AS scope, CAST([] AS VARCHAR[]) AS aliases"
         f" FROM (VALUES {listed}) AS own(n, d, t, s)"
     )
+
+
+def may_read_settings(sql: str) -> bool:
+    """Return whether SQL may read `VARIABLE`. All functions and system tables that do have "setting" in their names."""
+    folded = sql.lower()
+    return "setting" in folded or READER in folded
 
 
 def rewrite_current_setting(sql: str) -> str:

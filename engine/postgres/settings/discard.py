@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from ...errors import NotSupportedError
 from ...executor.context import Context
 from ...executor.settings import emulated_settings
-from ...executor.settings.security_settings import variable_sql
+from ...executor.settings.setting_variables import variable_sql
 from ...parser.configuration import parse_configuration
 from ...types import Row, quote_identifier
 from .session_values import ConfiguredClient

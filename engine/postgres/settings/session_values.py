@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from ...access.builtin import LOCAL_SETTINGS
@@ -77,6 +78,13 @@ def time_zone(gateway: Gateway, value: str) -> str:
     raise invalid_value_error(
         TIME_ZONE, value, "Use a time zone name such as 'Europe/Berlin', or a UTC offset in whole hours."
     )
+
+
+def _global_value(gateway: Gateway, name: str) -> str:
+    """Return the value that a DuckDB setting has in a session that has not set it. Raises errors.Error."""
+    with gateway.internal_connection() as connection:
+        asked = "SELECT CAST(system.main.current_setting(?) AS VARCHAR)"
+        return str(duck.rows(connection, asked, [name])[0][0])
 
 
 @dataclass(frozen=True, slots=True)
@@ -266,9 +274,7 @@ class ClientSettings:
         if folded in KNOWN:
             return KNOWN[folded].default
         if folded in DUCKDB_SETTINGS:
-            with self._gateway.internal_connection() as connection:
-                asked = "SELECT CAST(system.main.current_setting(?) AS VARCHAR)"
-                return str(duck.rows(connection, asked, [folded])[0][0])
+            return self._gateway.settings.cached(folded, partial(_global_value, self._gateway, folded))
         return _DEFAULT_PATH if folded == SEARCH_PATH else ""
 
     def _transaction_setting(self, folded: str) -> str:

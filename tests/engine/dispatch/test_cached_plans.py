@@ -177,6 +177,23 @@ def test_a_plan_outlasts_the_temporary_tables_of_other_sessions(database, statem
         assert run_cached(session, READ, 1) == [(0,)]
 
 
+@pytest.mark.parametrize(
+    "change",
+    ["SET TimeZone = 'Asia/Tokyo'", "RESET TimeZone", "SET VARIABLE x = 1", "SET default_order = 'DESC'"],
+)
+def test_a_session_setting_outdates_only_the_plans_of_its_session(database, change):
+    session, other = warm(database.session()), warm(database.session())
+    other.execute(change)
+    assert run_cached(session, READ, 1) == [(0,)]
+    assert run_cached(other, READ, 1) is None
+
+
+def test_a_global_setting_outdates_the_plans_of_all_sessions(database):
+    session = warm(database.session())
+    database.session().execute("SET GLOBAL TimeZone = 'Asia/Tokyo'")
+    assert run_cached(session, READ, 1) is None
+
+
 def test_the_end_of_a_transaction_outdates_the_plans_that_its_ddl_has(database):
     session, other = database.session(), database.session()
     other.execute("ATTACH ':memory:' AS side")

@@ -232,9 +232,7 @@ def _key(context: Context, tables: Sequence[DistributedTable], sql: str, paramet
         or len(values := repr(parameters)) + len(sql) > MAX_CACHED_LENGTH
     ):
         return None
-    settings = (
-        context.connections.nondefault_settings(gateway.settings.version) if gateway.settings.version else ()
-    )
+    settings = context.connections.nondefault_settings() if context.connections.settings_version else ()
     return typed, values, gateway.catalog.version, settings
 
 
@@ -294,7 +292,7 @@ def cached_shard_keys(context: Context, table: Table, sql: str) -> tuple[PinnedR
 def _group_plan(context: Context, sessions: GroupSessions, plan: Plan, groups: Sequence[str]) -> GroupPlan:
     """Wrap a plan with its groups, whether it reads local data, and its cached fragment schemas."""
     forms = sessions.fragment_schemas.of(
-        plan, context.gateway.catalog.version, context.gateway.settings.version
+        plan, context.gateway.catalog.version, context.connections.settings_version
     )
     return GroupPlan(plan, groups, _reads_here(groups, plan), forms)
 

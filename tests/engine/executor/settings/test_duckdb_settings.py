@@ -56,6 +56,13 @@ def test_reset_undoes_a_setting_everywhere(session: Session) -> None:
     assert rows(session, ON_A_SHARD.format("getvariable('x')")) == [(None,)]
 
 
+def test_a_connection_opened_later_gets_the_value_that_an_expression_had(session: Session) -> None:
+    session.execute("SET VARIABLE zone = 'Asia/Tokyo'")
+    session.execute("SET TimeZone = getvariable('zone')")
+    session.execute("SET VARIABLE zone = 'Europe/Paris'")
+    assert rows(session, ON_A_SHARD.format("current_setting('TimeZone')")) == [("Asia/Tokyo",)]
+
+
 def test_a_setting_that_fails_is_not_remembered(session: Session) -> None:
     for sql in (
         "SET nosuch = 1",

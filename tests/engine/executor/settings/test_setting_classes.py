@@ -20,6 +20,7 @@ from duckraft.engine.executor.settings.setting_classes import (
     ALIASES,
     NEUTRAL,
     REFUSED,
+    SESSION_BY_DEFAULT,
     SESSION_ONLY,
     canonical,
 )
@@ -156,3 +157,37 @@ def test_a_replica_waits_for_memory_that_it_cannot_get(members, caplog, monkeypa
     replica.caught_up()
     assert replica.failures == []
     assert replica.run("SELECT count(*) FROM t") == [(50000,)]
+
+
+@pytest.mark.parametrize("name", sorted(SESSION_BY_DEFAULT - SESSION_ONLY))
+def test_duckdb_gives_these_settings_session_scope_by_default(name: str) -> None:
+    with duckdb.connect() as connection:
+        ((value,),) = connection.execute("SELECT current_setting(?)::VARCHAR", [name]).fetchall()
+        connection.execute(f"SET {name} = '{value}'")
+        scope = "SELECT scope FROM duckdb_settings(include_all := true) WHERE lower(name) = ?"
+        assert connection.execute(scope, [name]).fetchall() == [("LOCAL",)]
+
+
+@pytest.mark.parametrize("reset", ["RESET TimeZone", "RESET SESSION TimeZone"])
+def test_a_session_that_resets_its_setting_leaves_the_global_one_for_a_restart(reset: str) -> None:
+    with Database.open(shards=1) as database, database.session() as session:
+        session.execute("SET GLOBAL TimeZone = 'Asia/Tokyo'")
+        session.execute(reset)
+        assert database.gateway.settings.duckdb == {"timezone": "Asia/Tokyo"}
+
+
+def test_sessions_share_what_is_read_from_their_settings_only_while_these_are_equal() -> None:
+    with Database.open(shards=1) as database:
+        sessions = [database.session() for _ in range(3)]
+
+        def zones() -> list[tuple[str, str]]:
+            own = [session.context.connections for session in sessions]
+            return [(one.time_zone(), dict(one.nondefault_settings())["TimeZone"]) for one in own]
+
+        sessions[0].execute("SET GLOBAL TimeZone = 'Asia/Tokyo'")
+        sessions[1].execute("SET TimeZone = 'Europe/Paris'")
+        assert zones() == [(zone, zone) for zone in ("Asia/Tokyo", "Europe/Paris", "Asia/Tokyo")]
+        sessions[0].execute("SET GLOBAL TimeZone = 'Asia/Dubai'")
+        sessions[1].execute("RESET TimeZone")
+        sessions[2].execute("SET TimeZone = 'Europe/Paris'")
+        assert zones() == [(zone, zone) for zone in ("Asia/Dubai", "Asia/Dubai", "Europe/Paris")]

@@ -87,8 +87,8 @@ def test_a_cached_statement_rejects_too_few_parameters(session: Session) -> None
     assert halves(session) == [0.5, 1.0, 1.5]
 
 
-def test_the_cache_is_bounded(database: Database, session: Session) -> None:
-    kept = ParseCache(database.gateway, capacity=len("SELECT 1") * 2)
+def test_the_cache_is_bounded(session: Session) -> None:
+    kept = ParseCache(session.context.connections, capacity=len("SELECT 1") * 2)
     connection = session.context.connections.gateway
     first = kept.statement(connection, "SELECT 1")
     second = kept.statement(connection, "SELECT 2")

@@ -1,0 +1,60 @@
+"""SQL reads the current value of a duckraft setting by every way, although SET itself does not call DuckDB."""
+
+import pytest
+
+from duckraft.engine.adapter import duck
+from duckraft.engine.database import Database
+from tests.engine.row_security.support import run
+
+READ = "current_setting('lock_timeout')"
+WAYS = {
+    "gateway": ([], [f"SELECT {READ}"]),
+    "shard": ([], [f"SELECT {READ} FROM t WHERE k = 1"]),
+    "all shards": ([], [f"SELECT max({READ} || v) FROM t"]),
+    "listing": ([], ["SELECT value FROM duckdb_settings() WHERE name = 'lock_timeout'"]),
+    "system table": ([], ["SELECT value FROM duckraft.settings WHERE name = 'lock_timeout'"]),
+    "view": ([f"CREATE VIEW w AS SELECT {READ} AS a"], ["FROM w"]),
+    "temporary view": ([f"CREATE TEMP VIEW w AS SELECT {READ} AS a"], ["FROM w"]),
+    "macro": ([f"CREATE MACRO m() AS {READ}"], ["SELECT m()"]),
+    "prepared": ([f"PREPARE p AS SELECT {READ}"], ["EXECUTE p"]),
+    "update": ([], [f"UPDATE t SET v = {READ} WHERE k = 1", "SELECT v FROM t WHERE k = 1"]),
+    "upsert": (
+        [],
+        [
+            f"INSERT INTO t VALUES (1, ''), (2, '') ON CONFLICT DO UPDATE SET v = {READ}",
+            "SELECT v FROM t WHERE k = 1",
+        ],
+    ),
+}
+LOCAL_ONLY = ("shard", "all shards", "update")
+"""Replication groups know `current_setting` only for the settings of DuckDB."""
+
+
+@pytest.mark.parametrize(
+    "way",
+    [
+        pytest.param(
+            way, marks=pytest.mark.sql("embedded", "server") if way in LOCAL_ONLY else pytest.mark.sql
+        )
+        for way in WAYS
+    ],
+)
+def test_sql_reads_the_current_value(session, way):
+    setup, statements = WAYS[way]
+    run(session, "CREATE TABLE t (k INT PRIMARY KEY, v TEXT) SHARD BY HASH (k)")
+    run(session, "INSERT INTO t SELECT range, '' FROM range(10)", *setup)
+    for value in ("1s", "2s", "3s", "4s"):
+        assert run(session, f"SET lock_timeout = '{value}'", *statements) == [(value,)]
+
+
+def test_a_setting_that_no_sql_reads_costs_no_query(monkeypatch):
+    with Database.open(shards=1) as database, database.session() as session:
+        run(session, "CREATE TABLE t (k INT) SHARD BY HASH (k)")
+        sent, execute = [], duck.execute
+        monkeypatch.setattr(
+            duck, "execute", lambda *call, **named: sent.append(call[1]) or execute(*call, **named)
+        )
+        assert run(session, "SET lock_timeout = '1s'", "SELECT count(*) FROM t WHERE k = 1") == [(0,)]
+        assert not [sql for sql in sent if "VARIABLE" in sql]
+        assert run(session, f"SELECT {READ}") == [("1s",)]
+        assert [sql for sql in sent if "VARIABLE" in sql]
