@@ -11,13 +11,15 @@ from ...errors import NotSupportedError
 from ...executor.context import Context
 from ...executor.settings import emulated_settings
 from ...executor.settings.setting_variables import variable_sql
+from ...gateway.shards.binding import ROWS_PREFIX
 from ...parser.configuration import parse_configuration
 from ...types import Row, quote_identifier
 from .session_values import ConfiguredClient
 
-_TEMPORARY_OBJECTS = """
+_TEMPORARY_OBJECTS = f"""
     SELECT DISTINCT kind, name, oid FROM (
-        SELECT 'VIEW', view_name, view_oid, database_name FROM system.main.duckdb_views() WHERE NOT internal
+        SELECT 'VIEW', view_name, view_oid, database_name FROM system.main.duckdb_views()
+        WHERE NOT internal AND NOT system.main.starts_with(view_name, '{ROWS_PREFIX}')
         UNION ALL SELECT 'TABLE', table_name, table_oid, database_name FROM system.main.duckdb_tables()
         UNION ALL SELECT 'SEQUENCE', sequence_name, sequence_oid, database_name FROM system.main.duckdb_sequences()
         UNION ALL SELECT 'TYPE', type_name, type_oid, database_name FROM system.main.duckdb_types() WHERE NOT internal
@@ -25,7 +27,10 @@ _TEMPORARY_OBJECTS = """
             function_oid, database_name FROM system.main.duckdb_functions() WHERE NOT internal
     ) AS objects(kind, name, oid, place) WHERE place = 'temp' ORDER BY kind <> 'VIEW', kind <> 'TABLE', oid DESC
 """
-"""This query lists each temporary object before those that it may depend on."""
+"""This query lists each temporary object before those that it may depend on.
+
+It leaves out the temporary views by which it is itself shown pending rows.
+"""
 
 
 def discard_temporaries(state: ConfiguredClient) -> None:
