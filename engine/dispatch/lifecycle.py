@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from .. import interruption
 from ..commands import prepared_statements
+from ..dml.default_columns import without_default_columns
 from ..errors import Error, InterfaceError, QueryCanceledError, as_error, is_bug
 from ..executor.context import Context, parsed_statement
 from ..executor.handles import CachedPlan, Handle
@@ -257,6 +258,9 @@ class Lifecycle:
     ) -> tuple[str, Parameters, Result]:
         """Translate a statement and run it, and return its final text and parameters, and its result."""
         sql, stamp, role = handle.sql, self.plans.stamp(), context.client.role
+        # A handle without a shape has no plan to lose. A protocol has done this for statements of any length.
+        if not handle.shape and handle.written is None:
+            sql = without_default_columns(context, sql)
         is_final = handle.written is not None or not self._frontend.translates
         may_be_listed = not is_final and rows is None and not self.reconnection.has_lost_temporaries
         if (

@@ -86,7 +86,9 @@ class Handle:
         self.translated = translated
         self.shown = masked(sql if written is None else written)
         """This is the text for monitoring."""
-        is_long = len(sql) > MAX_PLANNED_CHARS or (len(sql) >= MIN_LIST_CHARS and find_value_list(sql))
+        is_long = len(sql) > MAX_PLANNED_CHARS or (
+            len(sql) >= MIN_LIST_CHARS and find_value_list(sql, with_defaults=True)
+        )
         self.shape, self.literals = ("", ()) if is_long else fingerprint(sql) or (sql, ())
         self.plan: CachedPlan | None = None
         self.stamp: Stamp | None = None

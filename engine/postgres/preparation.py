@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 from ..admin import console
 from ..cache import BoundedCache
 from ..commands.describe import Described, parameter_count
+from ..dml.default_columns import without_default_columns
 from ..dml.listed_columns import DoubtfulError
 from ..dml.repeated_writes import run_repeated
 from ..errors import DataError, Error, NotSupportedError
@@ -231,13 +232,14 @@ class Preparer[P: Prepared]:
         self.catch_up(sql)
         catalog, session_state = context.gateway.catalog, _session_state(self._state, sql)
         path, resolution = context.settings.search_path, None
-        listed = None if is_whole or guards_all else find_value_list(sql)
-        if listed is not None and (write := ListedWrite(self._state, self, sql, listed)).accepts(declared):
-            prepared = self._make(sql, sql, write.kind, write.types, write)
+        text = without_default_columns(context, sql)
+        listed = None if is_whole or guards_all else find_value_list(text)
+        if listed is not None and (write := ListedWrite(self._state, self, text, listed)).accepts(declared):
+            prepared = self._make(text, text, write.kind, write.types, write)
         else:
-            resolution = self._state.session.resolution(sql, only_names=True)
+            resolution = self._state.session.resolution(text, only_names=True)
             with nullcontext() if resolution is None else resolution.positions():
-                text = sql if resolution is None else resolution.text
+                text = text if resolution is None else resolution.text
                 prepared = self._prepare(text, declared, values, guards_all=guards_all)
         prepared.source, prepared.path, prepared.resolution = sql, path, resolution
         prepared.declared, prepared.dialect = tuple(declared), context.settings.dialect
@@ -308,7 +310,8 @@ class Preparer[P: Prepared]:
             return True
         if isinstance(prepared.own, ListedWrite):
             return prepared.path is session.context.settings.search_path
-        if session.resolution(prepared.source, only_names=True) != prepared.resolution:
+        text = without_default_columns(session.context, prepared.source)
+        if session.resolution(text, only_names=True) != prepared.resolution:
             return False
         prepared.path = session.context.settings.search_path
         return True

@@ -250,6 +250,16 @@ def test_discard_all_leaves_a_session_as_new(client: Client) -> None:
     assert client.error("DISCARD ALL").sqlstate == "25001"
 
 
+@pytest.mark.usefixtures("rows_stay_pending")
+def test_discard_drops_temporary_tables_while_rows_are_pending(client: Client) -> None:
+    client.run("CREATE TABLE kept (id INTEGER PRIMARY KEY)")
+    client.run("CREATE TEMP TABLE t (a INTEGER)")
+    client.run("INSERT INTO kept SELECT * FROM generate_series(1, 5)")
+    assert client.tag("DISCARD ALL") == "DISCARD ALL"
+    assert client.error("SELECT * FROM t").sqlstate == "42P01"
+    assert client.value("SELECT count(*) FROM kept") == 5
+
+
 def test_connection_pool_reset_queries_succeed(client: Client) -> None:
     for statement in ("SELECT pg_advisory_unlock_all()", "CLOSE ALL", "UNLISTEN *", "RESET ALL"):
         client.run(statement).fetchall()
