@@ -41,6 +41,8 @@ class Hint(IntFlag):
     """Only a change batch may read the uploaded rows. Otherwise the statement does nothing."""
     EXECUTIONS = 2048
     """Each optional row is one execution. The result has the row count of each that has run, or NULL."""
+    TAKES_VALUES = 4096
+    """No other group returns rows, and they will only be encoded, so those of a point write need not come as Arrow."""
 
 
 DECISION = "INSERT INTO group_decisions VALUES (?, ?, now())"

@@ -42,7 +42,7 @@ from ...gateway.participants.markers import NUMBERED
 from ...gateway.participants.placed_rows import placement_sql
 from ...gateway.participants.time_literals import with_time_literals
 from ...gateway.results.lossless import lossless
-from ...gateway.results.query_start import WantsArrow, exact_arrow
+from ...gateway.results.query_start import ArrowToEncode, WantsArrow, exact_arrow
 from ...gateway.results.result import Result
 from ...gateway.schema.user_types import inline_user_types
 from ...gateway.shards.aggregate_states import has_states
@@ -205,6 +205,7 @@ class RemoteParticipant:
             and not self._sessions.begun
             and transactions.keys.work is None
         )
+        is_alone = is_single_group and [len(target.shards) for target in self._targets] == [1]
         self._are_locked, results = True, []
         for shard in sorted(shards, key=table.groups.__getitem__):
             with (
@@ -216,9 +217,8 @@ class RemoteParticipant:
                         is_only_write and transactions.open().implicit
                     ):  # Otherwise the group commits at once.
                         self._enlist(group)
-                    result = self._run(
-                        group, self._request(text.sql, parameters, is_locked=is_narrowed), returning=returning
-                    )
+                    request = self._request(text.sql, parameters, is_locked=is_narrowed)
+                    result = self._run(group, request, returning=returning, is_alone=is_alone)
                 done.rows = result.rowcount
             results.append(result)
         return results
@@ -232,7 +232,7 @@ class RemoteParticipant:
         group = table.groups[shard]
         request = replace(request, sql=inline_user_types(self._context.gateway, request.sql))
         with work(CHANGE, table.placements[shard]) as done:
-            result = self._run(group, request, returning=returning)
+            result = self._run(group, request, returning=returning, is_alone=True)
             done.rows = result.rowcount
         return None if result.tag == MISSING_REFERENCE else result
 
@@ -351,14 +351,16 @@ class RemoteParticipant:
         hints = Hint.ROWS_LOCKED if is_locked else Hint.NONE
         return Execute(inline_user_types(self._context.gateway, sql), parameters, hints)
 
-    def _run(self, group: str, request: Execute, *, returning: bool) -> Result:
+    def _run(self, group: str, request: Execute, *, returning: bool, is_alone: bool = False) -> Result:
         """Run DML in a group and return its row count and RETURNING rows, in a local shard's format.
 
-        A group that has changed rows is recorded as a writer.
+        A group that has changed rows is recorded as a writer. `is_alone` says that it returns all of the rows.
         """
         sessions, connections = self._sessions, self._context.connections
         wants = connections.wants_exact if returning else None
         arrow = lossless if wants is lossless else wants and exact_arrow
+        if is_alone and isinstance(wants, ArrowToEncode):
+            request.hints |= Hint.TAKES_VALUES
         with closing(complete(sessions.submit(group, request, arrow=arrow))) as result:
             if wants is None or not result.comes_as_arrow:
                 rows = result.fetchall() if returning and result.columns else []

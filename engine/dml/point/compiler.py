@@ -63,6 +63,7 @@ class PointPlan:
     - `columns` describes the result, and `output` has the positions of its values.
     - `computed` evaluates the result expressions, whose positions follow those of the row.
     - `has_plain_output` says that converting the result's values to Arrow gives the same as DuckDB would.
+    - `returns_instants` says that the result has a TIMESTAMPTZ.
     - `fixed` has the literals, by index, that must be unchanged for the plan to apply.
     - `is_zoned` means that the plan is correct only in UTC, and `is_random` that it generates a UUID.
     - `parents` are the foreign keys to check, each with the positions of its columns. `checks_keys` means that an
@@ -81,6 +82,7 @@ class PointPlan:
     columns: list[Column] = field(default_factory=list)
     output: list[int] = field(default_factory=list)
     has_plain_output: bool = True
+    returns_instants: bool = False
     fixed: dict[int, str] = field(default_factory=dict)
     is_zoned: bool = False
     parents: list[tuple[BoundForeignKey, list[int]]] = field(default_factory=list)
@@ -139,6 +141,7 @@ def compile_shape(
     if compiler.constants:
         plan.rows[0][0] = partial(_after_constants, compiler.constants, plan.rows[0][0])
     plan.has_plain_output = are_exact(plan.columns, [])
+    plan.returns_instants = any("TIME ZONE" in column.type for column in plan.columns)
     plan.fixed = {at: literal for at, literal in enumerate(literals) if at + count not in compiler.used}
     plan.is_zoned |= compiler.is_zoned
     return plan
@@ -287,7 +290,6 @@ def _aggregates(plan: PointPlan, compiler: Compiler, root: exp.Expr, describe: D
     plan.row_set.aggregates = [aggregate_of(compiler, item.unalias()) for item in root.expressions]
     listed = ", ".join(map(compiler.written, root.expressions))
     plan.columns = describe(f"SELECT {listed} {compiler.written(root.args['from_'])}")
-    plan.is_zoned |= any("TIME ZONE" in column.type for column in plan.columns)
 
 
 def _order_and_limit(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> None:
@@ -364,9 +366,8 @@ def _output(plan: PointPlan, compiler: StatementCompiler, root: exp.Expr, name: 
             continue
         is_star = isinstance(item, exp.Star) and not any(item.args.values())
         for output in [exp.column(column.name) for column in plan.table.table.columns] if is_star else [item]:
-            at, kind = compiler.column(output.unalias())
+            at, _ = compiler.column(output.unalias())
             plan.output.append(at)
             plan.columns.append(
                 Column(output.alias or plan.table.columns[at].name, plan.table.columns[at].type)
             )
-            plan.is_zoned |= kind == "TIMESTAMPTZ"

@@ -45,6 +45,7 @@ from .compiler import PointPlan
 from .expressions import Arguments
 from .foreign_keys import has_parents
 from .obstacles import fallback_reason, is_utc
+from .time_zones import in_session_zone
 
 _CACHE_SHARE = 8
 _CACHE_BYTES_MAX = 1 << 30
@@ -255,6 +256,8 @@ class _Execution:
             raise UnsupportedError from None
         if self._context.gateway.catalog is not self._catalog:  # A query takes no lock that blocks DDL.
             raise UnsupportedError
+        if plan.returns_instants:
+            rows = in_session_zone(self._context, plan.columns, rows)
         execution = self._context.execution
         execution.tier, execution.shards = Tier.SPLIT if numbers[1:] else Tier.ROUTE, tuple(numbers)
         execution.was_known = execution.is_point = True
@@ -415,8 +418,7 @@ class _Execution:
         plan = self._plan
         self._context.execution.was_known = self._context.execution.is_point = True
         tag = f"{'INSERT 0' if plan.verb == 'INSERT' else plan.verb} {len(rows)}"
-        returned = [tuple([row[at] for at in plan.output]) for row in rows] if plan.output else ()
-        return Result(plan.columns, tag, rows=returned, rowcount=len(rows))
+        return Result(plan.columns, tag, rows=rows if plan.output else (), rowcount=len(rows))
 
     def _prepare_writes(
         self, transaction: Transaction, arguments: list[Any], sql: str, parameters: Parameters
@@ -442,7 +444,10 @@ class _Execution:
             old = self._lookup(transaction, number, key) if key else None
             if (change := self._change(arguments, old, row)) is not None:
                 writes.append((number, key, old, *change))
-                rows.append(plan.with_computed_columns(arguments, change[0] or old or row))
+                whole = plan.with_computed_columns(arguments, change[0] or old or row)
+                rows.append(tuple([whole[at] for at in plan.output]))
+        if plan.returns_instants:
+            rows = in_session_zone(self._context, plan.columns, rows)
         if release is not None:
             finder, changes = (
                 Finder(self._context.gateway, self._context.connections),

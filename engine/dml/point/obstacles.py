@@ -8,6 +8,7 @@ from ...executor import derived_tables
 from ...executor.context import Context
 from ...gateway.results.exact import are_unchanged
 from ...gateway.results.query_start import AlwaysArrow, ArrowToEncode
+from ...node_requests import Hint
 from ...parser.isolation import Isolation
 from ...settings import FAST_PATH
 from ...transactions.transaction import State
@@ -54,7 +55,8 @@ def _needs_arrow(context: Context, plan: PointPlan, sql: str) -> bool:
     """Return whether the session wants these result columns as Arrow or text from DuckDB."""
     if plan.verb != "SELECT":
         returned = context.returning_as_arrow
-        if isinstance(returned, ArrowToEncode) and are_unchanged(plan.columns, []):
+        is_encoded = isinstance(returned, ArrowToEncode) or Hint.TAKES_VALUES in context.call.request.hints
+        if is_encoded and are_unchanged(plan.columns, []):
             return False  # A point write has no value that Python cannot represent.
         return (
             needs_exact(returned, plan.columns) and wants_exact(returned, sql, plan.table.table) is not None
