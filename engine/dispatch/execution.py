@@ -210,8 +210,10 @@ def _general_path(
             context.gateway.transactions.flush_memtables(context.connections.snapshots.used_shards())
     check_target(statement)
     context.gateway.publish_archive_settings()
-    if statement.is_temporary or "setseed" in statement.text.lower():
-        context.temporaries.note_state()
+    if statement.is_temporary:
+        context.temporaries.note_object()
+    if "setseed" in statement.text.lower():
+        context.temporaries.note_seed()
     answered = settings.show_setting(context, statement) or utility.run_special_call(context, statement)
     if answered is not None:
         return answered

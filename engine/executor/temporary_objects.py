@@ -26,7 +26,7 @@ class TemporaryObjects:
         """This is true once the session has created macros, which no other session knows."""
         self.revision = 0
         """This rises with each DDL statement of the session, and at the end of a transaction that had one."""
-        self._has_state = False
+        self._has_state = self._has_seed = False
 
     @property
     def has_state(self) -> bool:
@@ -38,9 +38,17 @@ class TemporaryObjects:
         """Return whether a statement may mean something else in this session, or needs some work before it."""
         return bool(self._has_state or self.names or self.frames or self.on_commit or self.recorded_in)
 
-    def note_state(self) -> None:
-        """Record that the connection gets a temporary object or a random seed."""
+    def note_object(self) -> None:
+        """Record that the connection gets a temporary object."""
         self._has_state = True
+
+    def note_seed(self) -> None:
+        """Record that the connection gets a random seed, which nothing can remove."""
+        self._has_state = self._has_seed = True
+
+    def note_all_dropped(self) -> None:
+        """Record that the connection has no temporary objects any more, so that it is as fast as a new one."""
+        self._has_state, self.has_macros = self._has_seed, False
 
     def note_macro(self) -> None:
         """Record that the session has created a temporary macro."""

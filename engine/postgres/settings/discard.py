@@ -36,9 +36,12 @@ It leaves out the temporary views by which it is itself shown pending rows.
 def discard_temporaries(state: ConfiguredClient) -> None:
     """Drop the session's temporary tables, views, sequences, types and macros."""
     state.check_usable()
-    if state.session.context.temporaries.has_state:
+    context = state.session.context
+    if context.temporaries.has_state:
         for kind, name, _ in _run(state, _TEMPORARY_OBJECTS):
             _run(state, f"DROP {kind} IF EXISTS temp.main.{quote_identifier(name)}")
+        if context.connections.transactions.current is None:  # A rollback would bring them back.
+            context.temporaries.note_all_dropped()
 
 
 def discard_sequences(state: ConfiguredClient) -> None:

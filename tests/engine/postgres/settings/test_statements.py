@@ -260,6 +260,24 @@ def test_discard_drops_temporary_tables_while_rows_are_pending(client: Client) -
     assert client.value("SELECT count(*) FROM kept") == 5
 
 
+def test_a_session_gets_cached_plans_again_once_its_temporary_objects_are_discarded(client: Client) -> None:
+    temporaries = client.state.session.context.temporaries
+    for sql in (
+        "CREATE TEMP TABLE t (a INTEGER)",
+        "CREATE TEMP MACRO m() AS 1",
+        "BEGIN",
+        "DISCARD TEMP",
+        "ROLLBACK",
+    ):
+        client.run(sql)
+    assert (temporaries.may_affect_statements, temporaries.has_macros) == (True, True)
+    client.run("DISCARD ALL")
+    assert (temporaries.may_affect_statements, temporaries.has_macros) == (False, False)
+    client.run("SELECT setseed(0.5)").fetchall()
+    client.run("DISCARD ALL")
+    assert temporaries.has_state
+
+
 def test_connection_pool_reset_queries_succeed(client: Client) -> None:
     for statement in ("SELECT pg_advisory_unlock_all()", "CLOSE ALL", "UNLISTEN *", "RESET ALL"):
         client.run(statement).fetchall()
