@@ -10,6 +10,7 @@ if TYPE_CHECKING:
     from .classify import ROW_WRITES, StatementKind, begins_as_write, classify
     from .collations import collations_in
     from .consistency import Consistency
+    from .determinism import GENERATORS
     from .dialect import Dialect
     from .durations import milliseconds
     from .files import kind_of_file
@@ -37,5 +38,6 @@ if TYPE_CHECKING:
     from .type_names import Type, parse_type
     from .value_rows import parse_value_rows
     from .words import Words
+    from .writable_ctes import cte_names
 else:
     __getattr__ = interface(__name__)

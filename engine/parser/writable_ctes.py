@@ -119,12 +119,12 @@ def as_queries(text: str) -> str:
 
 
 def cte_names(statement: str) -> set[str]:
-    """Return the lowercase names of a write's leading CTEs."""
+    """Return the lowercase names of a statement's leading CTEs."""
     reader = Reader(statement)
     if reader.word(0) != "WITH":
         return set()
     first = 2 if reader.word(1) == "RECURSIVE" else 1
-    spans = reader.listed(first, reader.find(first, *DML_VERBS) or first)
+    spans = reader.listed(first, reader.find(first, *DML_VERBS, "SELECT") or first)
     return {fold(reader.lexemes[start].identifier) for start, _ in spans}
 
 

@@ -10,6 +10,7 @@ if TYPE_CHECKING:
     from .dialect.additions import translated, uses_pg_catalog
     from .dialect.additions.forms import NO_COLUMN
     from .dialect.additions.parameters import Targets, normalized_parameters, parameter_targets
+    from .dialect.additions.tables import table_named
     from .dialect.column_names import column_names
     from .emulation import find_emulated
     from .insert_types import Destination, destination_of

@@ -17,16 +17,18 @@ from duckraft.engine.cache import BoundedCache
 from duckraft.engine.errors import Error, QueryCanceledError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.api import (
+    GENERATORS,
     Dialect,
     Kind,
     Lexeme,
     Statement,
+    cte_names,
     fingerprint,
     literal_value,
     row_sources,
     significant,
 )
-from duckraft.engine.postgres.api import INT8, Preparer
+from duckraft.engine.postgres.api import INT8, Preparer, table_named
 
 from .messages import Bind
 from .prepared_statements import Prepared, decode_parameters
@@ -35,7 +37,9 @@ from .state import ClientState
 _MAX_SHAPES = 128
 _MAX_DIGITS = 18
 _COMPARISONS = frozenset({"=", "<>", "!=", "<", "<=", ">", ">="})
-_AFTER_CONDITION = frozenset({")", ";", "AND", "OR", "GROUP", "ORDER", "LIMIT"})
+_AFTER_CONDITION = frozenset({")", ";", "AND", "OR", "GROUP", "ORDER", "LIMIT", "HAVING", "UNION"})
+_CASTS = frozenset({"DATE", "TIMESTAMP", "TIMESTAMPTZ", "UUID"})
+"""Drivers add one of these casts to the strings that they make of such values."""
 
 
 class Parameterized(NamedTuple):
@@ -105,8 +109,12 @@ class AutoParameters:
 
     def _reads_only_tables(self, prepared: Prepared) -> bool:
         """Return whether a query's translation cannot depend on anything outside the catalog, such as a file."""
-        sources = row_sources(Statement(prepared.sql).reader)
-        return bool(sources) and all(map(self._state.session.context.gateway.find_placed, sources))
+        context, sources = self._state.session.context, row_sources(Statement(prepared.sql).reader)
+        others = {*GENERATORS, *cte_names(prepared.sql)}
+        are_tables = [
+            table_named(context, name) is not None for name in sources if name[1:] or name[0] not in others
+        ]
+        return bool(are_tables) and all(are_tables)
 
     def _template(self, sql: str, shape: _Shape) -> Prepared | None:
         """Prepare a query with parameters for its varied literals, or return None if one of them cannot be."""
@@ -131,9 +139,28 @@ class AutoParameters:
 
 def _is_compared(lexemes: Sequence[Lexeme], at: int) -> bool:
     """Return whether a literal is a whole operand in a comparison of a column, somewhere after WHERE."""
-    words = [lexeme.upper or lexeme.text for lexeme in lexemes]
-    if "WHERE" not in words[:at] or (words[at + 1 :] and words[at + 1] not in _AFTER_CONDITION):
+    words = [*(lexeme.upper or lexeme.text for lexeme in lexemes), ";", ";", ";"]
+    if "WHERE" not in words[:at]:
         return False
-    operator = at - 3 if words[at - 3 : at : 2] == ["BETWEEN", "AND"] else at - 1
-    is_comparison = words[operator] in _COMPARISONS or words[operator] == "BETWEEN"
-    return is_comparison and lexemes[operator - 1].kind in (Kind.WORD, Kind.QUOTED)
+    first, end = at, _after_literal(lexemes, words, at)
+    while words[first - 1] == "," and (first := _literal_before(lexemes, words, first - 1)):
+        pass
+    if words[first - 2 : first] == ["IN", "("]:
+        operator, is_whole = first - 2 - (words[first - 3] == "NOT"), words[end] in (",", ")")
+    else:
+        lower = _literal_before(lexemes, words, at - 1) if words[at - 1] == "AND" else 0
+        operator = lower - 1 if lower and words[lower - 1] == "BETWEEN" else at - 1
+        is_whole = words[end] in _AFTER_CONDITION and words[operator] in (*_COMPARISONS, "BETWEEN")
+    return is_whole and lexemes[operator - 1].kind in (Kind.WORD, Kind.QUOTED)
+
+
+def _after_literal(lexemes: Sequence[Lexeme], words: Sequence[str], at: int) -> int:
+    """Return the position after a literal and any cast by a driver."""
+    is_cast = lexemes[at].kind is Kind.STRING and words[at + 1] == "::" and words[at + 2] in _CASTS
+    return at + 3 if is_cast else at + 1
+
+
+def _literal_before(lexemes: Sequence[Lexeme], words: Sequence[str], end: int) -> int:
+    """Return the position of the literal that ends at another one, with any cast by a driver, or 0 if none does."""
+    starts = (at for at in (end - 1, end - 3) if at > 0 and lexemes[at].kind in (Kind.STRING, Kind.NUMBER))
+    return next((at for at in starts if _after_literal(lexemes, words, at) == end), 0)

@@ -45,7 +45,7 @@ _MAX_JSON_ROWS = 8
 """DuckDB is faster at applying JSON operators to more rows than this."""
 
 _CLAUSES: dict[type, tuple[str, ...]] = {
-    exp.Select: ("expressions", "from_", "where", "limit", "order", "distinct"),
+    exp.Select: ("expressions", "from_", "where", "limit", "offset", "order", "distinct"),
     exp.Update: ("this", "expressions", "where", "returning"),
     exp.Delete: ("this", "where", "returning"),
     exp.Insert: ("this", "expression", "conflict", "returning"),
@@ -293,13 +293,11 @@ def _aggregates(plan: PointPlan, compiler: Compiler, root: exp.Expr, describe: D
 
 
 def _order_and_limit(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> None:
-    """Compile DISTINCT, ORDER BY and LIMIT over plain columns."""
+    """Compile DISTINCT and ORDER BY over plain columns, and LIMIT and OFFSET."""
     row_set, order, distinct = plan.row_set, root.args.get("order"), root.args.get("distinct")
-    if (limit := root.args.get("limit")) is not None:
-        count = compiler.written(_require(limit, exp.Limit, "expression").expression)
-        if not count.isdigit() or not int(count):
-            raise UnsupportedError(_NO_POINT)
-        row_set.limit = int(count)
+    row_set.limit, row_set.offset = (
+        _row_count(compiler, root.args.get(name)) for name in ("limit", "offset")
+    )
     if (order or distinct) and (row_set.aggregates or any(item.alias for item in root.expressions)):
         raise UnsupportedError("only DuckDB can sort by aliases or aggregates")
     for ordered in _require(order, exp.Order, "expressions").expressions if order else ():
@@ -311,6 +309,18 @@ def _order_and_limit(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> Non
         if not selected.issuperset(at for at, _ in row_set.order):
             raise UnsupportedError("it sorts by a column that DISTINCT has removed")
         row_set.is_distinct = True
+
+
+def _row_count(compiler: Compiler, clause: exp.Expr | None) -> Evaluate | None:
+    """Compile the literal or parameter of a LIMIT or OFFSET, if there is one."""
+    if clause is None:
+        return None
+    count = _require(
+        clause, exp.Offset if isinstance(clause, exp.Offset) else exp.Limit, "expression"
+    ).expression
+    if not isinstance(count, exp.Literal | exp.Placeholder | exp.Parameter):
+        raise UnsupportedError(_NO_POINT)
+    return compiler.value(count, "UINTEGER")
 
 
 def _assignments(plan: PointPlan, compiler: Compiler, node: exp.Expr) -> None:
@@ -364,7 +374,13 @@ def _output(plan: PointPlan, compiler: StatementCompiler, root: exp.Expr, name: 
         if not isinstance(item.unalias(), exp.Star | exp.Column):
             _add_computed_column(plan, compiler, item, partial(name, number))
             continue
-        is_star = isinstance(item, exp.Star) and not any(item.args.values())
+        is_of_table = (
+            isinstance(item, exp.Column)
+            and not item.db
+            and ((fold(item.table), fold(plan.table.columns[0].name)) in compiler.columns)
+        )
+        star = item.this if is_of_table else item
+        is_star = isinstance(star, exp.Star) and not any(star.args.values())
         for output in [exp.column(column.name) for column in plan.table.table.columns] if is_star else [item]:
             at, _ = compiler.column(output.unalias())
             plan.output.append(at)

@@ -256,6 +256,8 @@ class _Execution:
             raise UnsupportedError from None
         if self._context.gateway.catalog is not self._catalog:  # A query takes no lock that blocks DDL.
             raise UnsupportedError
+        if plan.row_set.limit or plan.row_set.offset:
+            rows = rows[plan.row_set.window(arguments)]
         if plan.returns_instants:
             rows = in_session_zone(self._context, plan.columns, rows)
         execution = self._context.execution

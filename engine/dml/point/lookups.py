@@ -7,7 +7,7 @@ from typing import Any
 from ...catalog.objects import Table
 from ...executor.context import Context
 from ...lazy import dataclass
-from ...parser.fingerprint import fingerprint
+from ...parser.fingerprint import fingerprint, literal_value
 from ...storage.failures import UnsupportedError
 from ...storage.row_writes import type_name
 from ...types import Column
@@ -45,6 +45,12 @@ def find_lookup(context: Context, sql: str) -> Lookup | None:
     if not plan or isinstance(plan, str) or plan.verb != "SELECT" or plan.parameter_count != 1:
         return None
     if plan.filters or plan.computed or plan.key_set is not None or len(plan.table.layout.key) != 1:
+        return None
+    try:
+        window = plan.row_set.window([None, *map(literal_value, found[1] if found else ())])
+    except UnsupportedError:
+        return None
+    if window.start or window.stop == 0:
         return None
     return Lookup(plan.table.table, plan.table.columns[0], tuple(plan.columns), version, plan.table)
 

@@ -18,7 +18,7 @@ from ...lazy import dataclass
 from ...storage.failures import UnsupportedError
 from ...storage.row_writes import type_name
 from ...types import Row
-from .expressions import Compiler
+from .expressions import Arguments, Compiler, Evaluate
 from .values import EXACT, SIGNED, cast_to, decimal_size
 
 Aggregate = Callable[[Sequence[Row]], Any]
@@ -35,10 +35,17 @@ class RowSet:
     aggregates: list[Aggregate] = field(default_factory=list)
     order: list[tuple[int, bool]] = field(default_factory=list)
     is_distinct: bool = False
-    limit: int | None = None
+    limit: Evaluate | None = None
+    offset: Evaluate | None = None
+
+    def window(self, arguments: Arguments) -> slice:
+        """Return the part of the result that LIMIT and OFFSET leave. Raises UnsupportedError."""
+        start = (self.offset and self.offset(arguments, ())) or 0
+        count = self.limit and self.limit(arguments, ())
+        return slice(start, None if count is None else start + count)
 
     def result(self, rows: list[Row], output: Sequence[int]) -> list[Row]:
-        """Apply a query's aggregates, ORDER BY, DISTINCT and LIMIT to its matching rows, and return the result rows.
+        """Apply a query's aggregates, ORDER BY and DISTINCT to its matching rows, and return the result rows.
 
         `output` has the positions of the selected columns.
         """
@@ -49,7 +56,7 @@ class RowSet:
                 raise UnsupportedError("a sort key is NULL")
             rows.sort(key=itemgetter(at), reverse=descends)
         found = [tuple([row[at] for at in output]) for row in rows]
-        return (list(dict.fromkeys(found)) if self.is_distinct else found)[: self.limit]
+        return list(dict.fromkeys(found)) if self.is_distinct else found
 
 
 def comparable(compiler: Compiler, node: exp.Expr) -> int:

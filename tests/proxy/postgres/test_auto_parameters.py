@@ -80,6 +80,20 @@ def test_other_values_need_no_translation(repeated):
     assert repeated.execute(QUERY.format(7, 10)).fetchall() == [(17, 17), (27, 27)]
 
 
+@pytest.mark.parametrize(
+    "query",
+    [
+        'SELECT "public"."t"."id" FROM "public"."t" WHERE "public"."t"."tenant" = {} ORDER BY 1',
+        "WITH own AS (SELECT * FROM t WHERE tenant = {}) SELECT max(id) FROM own",
+        "SELECT i FROM generate_series(1, 9) s(i) JOIN (SELECT id FROM t WHERE tenant = {}) x ON id = i ORDER BY 1",
+        "SELECT id FROM t WHERE tenant = {} UNION SELECT 0 ORDER BY 1",
+    ],
+)
+def test_the_queries_of_reporting_tools_need_no_translation(repeated, query):
+    assert_as_ordinary(repeated, [query.format(number) for number in range(5)])
+    assert not is_translated(repeated, query.format(7))
+
+
 def test_the_columns_of_a_file_are_read_each_time(connection, tmp_path):
     (file := tmp_path / "rows.csv").write_text("a\n1\n")
     query = f"SELECT * FROM read_csv('{file}') WHERE a > 0"
@@ -120,7 +134,21 @@ def test_a_parameter_compares_like_its_literal(connection, kind):
     for number, literal in enumerate(LITERALS[kind]):
         outcome(connection, f"INSERT INTO t VALUES (1, {number}, {literal})")
     # The ordinary path refuses BETWEEN with the literals of arrays.
-    for condition in ("= {0}", "< {0}", ">= {0}" if "[" in kind else "BETWEEN {0} AND {0}"):
+    conditions = ["= {0}", "< {0}", ">= {0}" if "[" in kind else "BETWEEN {0} AND {0}"]
+    if "[" not in kind:
+        conditions += [
+            "IN ({0}, {0})",
+            f"NOT IN ({LITERALS[kind][1].replace('{', '{{').replace('}', '}}')}, {{0}})",
+        ]
+    if kind in ("DATE", "TIMESTAMP", "TIMESTAMPTZ"):
+        conditions += [
+            "BETWEEN {0}::date AND {0}::timestamptz",
+            "= {0}::timestamp",
+            "IN ({0}::date, {0}::date)",
+        ]
+    if kind == "UUID":
+        conditions.append("= {0}::uuid")
+    for condition in conditions:
         query = f"SELECT id, v FROM t WHERE tenant = 1 AND v {condition} ORDER BY id"
         for _ in range(3):
             outcome(connection, query.format(LITERALS[kind][0]))
@@ -136,6 +164,9 @@ def test_a_parameter_compares_like_its_literal(connection, kind):
         "SELECT id FROM t WHERE tenant = 1 ORDER BY id LIMIT {}",
         "SELECT id FROM t WHERE tenant = 1 AND v = 23 / {} ORDER BY id",
         "SELECT id FROM t WHERE tenant = 1 AND v > -{} ORDER BY id",
+        "SELECT id FROM t WHERE tenant = 1 AND v IN (1, {} + 20) ORDER BY id",
+        "SELECT id FROM t WHERE tenant = 1 AND v = coalesce(NULL, {}) ORDER BY id",
+        "SELECT id FROM t WHERE tenant = 1 AND date '2026-01-01' + v > '2026-01-0{}'::date + 1 ORDER BY id",
         "SELECT v = {0}, count(*) FROM t WHERE tenant = 1 GROUP BY v = {0} ORDER BY 1",
     ],
 )

@@ -22,6 +22,7 @@ from ....types import fold
 from ...pg_catalog.layout import INFORMATION, SCHEMA
 from ..operators.rewriter import with_operators
 from .assignments import with_assignment_casts, with_quotients_cast, with_using
+from .column_schemas import without_column_schemas
 from .escapes import without_escapes
 from .literals import with_normalized_literals, without_plain_rows
 from .missing_types import STORED_AS_TEXT
@@ -120,7 +121,7 @@ def translated(
         from .ctids import with_ctids
 
         sql = with_ctids(context, sql)
-    sql = _rewrite_schema_dependent(context, sql)
+    sql = _rewrite_schema_dependent(context, without_column_schemas(context, sql))
     if context.settings.dialect is Dialect.POSTGRESQL:
         sql = with_column_lists(context, sql, partial(translated, context, types=types))
         sql = with_using(context, sql) if verb == "ALTER" else with_quotients_cast(context, sql)

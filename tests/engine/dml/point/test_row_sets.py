@@ -8,6 +8,7 @@ from unittest.mock import patch
 import pytest
 
 from duckraft.engine.adapter import duck
+from duckraft.engine.errors import Error
 from duckraft.engine.storage import extent_cache, row_cache
 from duckraft.engine.storage.memtable import Memtable
 
@@ -17,6 +18,10 @@ ANSWERS = {
     "SELECT count(*), count(price), sum(n), sum(price), max(name) FROM t WHERE id BETWEEN ? AND ?": [
         (6, 5, 60, Decimal("9.50"), "n2")
     ],
+    "SELECT id FROM t WHERE id BETWEEN $1 AND $2 ORDER BY id LIMIT 2 OFFSET $1": [(2,), (3,)],
+    "SELECT count(*) FROM t WHERE id BETWEEN ? AND ? LIMIT 0": [],
+    "SELECT t.* FROM t WHERE t.id = ? LIMIT ?": [(1, 10, "n1", Decimal("0.50"))],
+    "SELECT x.id FROM t AS x WHERE (x.id = $2 AND 1 = 1) LIMIT $2 OFFSET $1": [],
     "SELECT count(*), min(n) FROM t WHERE id BETWEEN ? AND ? AND n < 0": [(0, None)],
 }
 TOTAL = "SELECT sum(n) FROM t WHERE id BETWEEN ? AND ?"
@@ -52,6 +57,20 @@ def test_wide_empty_and_null_ranges_and_null_sort_keys_are_left_to_duckdb(filled
         assert repeat(filled, TOTAL, bounds).fetchall() == [(total,)]
     ordered = "SELECT id FROM t WHERE id BETWEEN ? AND ? ORDER BY price DESC"
     assert repeat(filled, ordered, [1, 3]).fetchall() == [(3,), (1,), (2,)]
+
+
+@pytest.mark.parametrize("clause", ["LIMIT", "OFFSET"])
+def test_any_limit_or_offset_means_what_it_does_in_duckdb(filled, clause):
+    def outcome(count):
+        try:
+            return repeat(filled, f"SELECT id FROM t WHERE id = 1 {clause} ?", [count]).fetchall()
+        except Error as error:
+            return error.sqlstate
+
+    counts = [1, 0, None, -1, 1 << 40, "1", "x", 0.6, True]
+    found = list(map(outcome, counts))
+    filled.execute("SET fast_path = off")
+    assert found == list(map(outcome, counts))
 
 
 def test_a_transaction_sees_its_own_writes(filled):
