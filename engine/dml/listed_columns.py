@@ -44,7 +44,7 @@ _TYPE_NAMES = {
         "BIGINT": "int8 bigint",
         "DOUBLE": "float8 double doubleprecision",
         "BOOLEAN": "bool boolean",
-        "VARCHAR": "text varchar",
+        "VARCHAR": "text varchar charactervarying",
         "JSON": "json",
         "UUID": "uuid",
         "DATE": "date",
@@ -65,6 +65,9 @@ _PARAMETER_TYPES: Mapping[type, tuple[str, ...]] = {
 }
 """A parameter of a Python type equals its text cast to one of these types."""
 _INTEGER_DIGITS, _DECIMAL_DIGITS = 10, 38
+_ROUNDED_DIGITS = 19
+"""A literal with at most this many digits on each side of its point is an exact number."""
+_TIMES = frozenset({"DATE", "TIMESTAMP", "TIMESTAMP WITH TIME ZONE"})
 _NULLS = frozenset(map("".join, product("nN", "uU", "lL", "lL")))
 
 
@@ -96,9 +99,8 @@ def listed_columns(
     `aliases` has the DuckDB types for the type names of another dialect.
     """
     given = _given(listed, parameters) if parameters else [None] * len(targets)
-    return list(
-        map(partial(_column, aliases), listed.cells, listed.strings_by_column(), given, targets, strict=False)
-    )
+    convert = partial(_column, aliases, is_assigned=listed.keyword == "VALUES" and not listed.is_relation)
+    return list(map(convert, listed.cells, listed.strings_by_column(), given, targets, strict=False))
 
 
 def _column(
@@ -107,8 +109,13 @@ def _column(
     strings: Sequence[str | None] | None,
     values: Sequence[Any] | None,
     target: Column | None,
+    *,
+    is_assigned: bool,
 ) -> ListedColumn:
-    """Convert one column of a list, given its strings and the values of its parameters."""
+    """Convert one column of a list, given its strings and the values of its parameters.
+
+    `is_assigned` says that each cell is cast to the target on its own, rather than compared or unified with others.
+    """
     kind = "" if target is None else target.type
     if kind and strings is None and values is None and _are_all(_unquoted_pattern(kind), cells):
         return ListedColumn(cells, kind, target)
@@ -116,33 +123,45 @@ def _column(
     if len(distinct) == 1 and fold(cells[0]) == NOW:
         return ListedColumn(None, kind, target)
     if "::" in "".join(distinct):
-        kind = cast_type(distinct, kind, aliases)
+        is_all_cast = all("::" in cell or cell in _NULLS for cell in distinct)
+        kind = cast_type(distinct, kind, aliases, may_differ=is_assigned and is_all_cast and values is None)
         bare = {cell: cell.partition("::")[0] for cell in distinct if "::" in cell}
         cells = [*map(bare.get, cells, cells, strict=True)]
         distinct = set(cells)
-    texts, kind = (
-        _literal_texts(cells, distinct, strings, kind) if values is None else parameter_texts(values, kind)
-    )
+    if values is None:
+        texts, kind = _literal_texts(cells, distinct, strings, kind, rounds=is_assigned)
+    else:
+        texts, kind = parameter_texts(values, kind)
     return ListedColumn(texts, kind, target, strings is not None or str in map(type, values or ()))
 
 
-def cast_type(cells: set[str], target: str, aliases: Mapping[str, str]) -> str:
+def cast_type(cells: set[str], target: str, aliases: Mapping[str, str], *, may_differ: bool = False) -> str:
     """Return the one type to which some cells of a column are cast. The others must take that type in any case.
 
-    Raises DoubtfulError, also if that is not the type `target`.
+    Raises DoubtfulError, also if that is not the type `target`. With `may_differ`, it may be another kind of time or of
+    exact number, which every dialect leaves to DuckDB's cast.
     """
     name, *others = {fold(cell.partition("::")[2]) for cell in cells if "::" in cell}
     name = name.replace(" ", "").replace("<", "(").replace(";", ",").replace(">", ")")
-    kind = (
-        aliases.get(name)
-        or _TYPE_NAMES.get(name)
-        or (name.upper() if _DECIMAL.fullmatch(name.upper()) else "")
-    )
+    kind = aliases.get(name) or _TYPE_NAMES.get(name) or _decimal_type(name)
     has_numbers = any("::" not in cell and cell[0] not in "'nN" for cell in cells)
     is_widened = has_numbers and kind == "SMALLINT"
-    if others or not kind or (kind != target if target else is_widened):
+    is_alike = {kind, target} <= _TIMES or (_is_exact_number(kind) and _is_exact_number(target))
+    fits = kind == target or (may_differ and is_alike) if target else not is_widened
+    if others or not kind or not fits:
         raise DoubtfulError
     return kind
+
+
+def _decimal_type(name: str) -> str:
+    """Return DuckDB's name for `decimal(12,2)` or `numeric(12,2)`, or "" for any other type."""
+    found = _DECIMAL.fullmatch(name.upper().replace("NUMERIC", "DECIMAL"))
+    return found[0] if found and max(int(found[2]), 1) <= int(found[1]) <= _DECIMAL_DIGITS else ""
+
+
+def _is_exact_number(kind: str) -> bool:
+    """Return whether a type is an integer or a DECIMAL."""
+    return kind in INTEGER_TYPES or _DECIMAL.fullmatch(kind) is not None
 
 
 def _given(listed: ValueList, parameters: Sequence[Any]) -> list[Sequence[Any] | None]:
@@ -198,16 +217,19 @@ def parameter_texts(values: Sequence[Any], kind: str) -> tuple[Sequence[str | No
 
 
 def _literal_texts(
-    cells: Sequence[str], distinct: set[str], strings: Sequence[str | None] | None, kind: str
+    cells: Sequence[str], distinct: set[str], strings: Sequence[str | None] | None, kind: str, *, rounds: bool
 ) -> tuple[Sequence[str | None], str]:
-    """Return literals as texts, and the type to cast them to: `kind`, or their own for ""."""
+    """Return literals as texts, and the type to cast them to: `kind`, or their own for "".
+
+    With `rounds`, they may have more decimals than `kind`.
+    """
     nulls = distinct & _NULLS
     bare = distinct - nulls - {STRING}
     if not kind:
         if bool(bare) == (strings is not None):
             raise DoubtfulError
         kind = _own_type(bare) if bare else "VARCHAR"
-    elif bare and not _are_all(_unquoted_pattern(kind), bare):
+    elif bare and not _are_all(_unquoted_pattern(kind, rounds=rounds), bare):
         raise DoubtfulError
     if strings is None:
         return [None if cell in nulls else cell for cell in cells] if nulls else cells, kind
@@ -216,12 +238,16 @@ def _literal_texts(
     return [cell if cell in bare else string for cell, string in zip(cells, strings, strict=True)], kind
 
 
-def _unquoted_pattern(kind: str) -> str:
+def _unquoted_pattern(kind: str, *, rounds: bool = False) -> str:
     """Return the pattern of the unquoted literals that a type takes as text. It may match nothing."""
     if (decimal := _DECIMAL.fullmatch(kind)) is None:
         return _UNQUOTED.get(kind, "(?!)")
     whole, scale = int(decimal[1]) - int(decimal[2]), int(decimal[2])
-    return rf"-?{f'[0-9]{{1,{whole}}}' if whole else '0'}{f'(?:[.][0-9]{{1,{scale}}})?' if scale else ''}"
+    exact = rf"-?{f'[0-9]{{1,{whole}}}' if whole else '0'}{f'(?:[.][0-9]{{1,{scale}}})?' if scale else ''}"
+    if not rounds or whole < 2:
+        return exact
+    # With a digit to spare, rounding cannot overflow.
+    return rf"-?[0-9]{{1,{min(whole - 1, _ROUNDED_DIGITS)}}}[.][0-9]{{1,{_ROUNDED_DIGITS}}}|{exact}"
 
 
 def _own_type(bare: set[str], *, is_decimal: bool = False) -> str:

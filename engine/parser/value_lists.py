@@ -34,7 +34,10 @@ _DIGITS = regex("[0-9]++")
 _MODIFIERS = regex(r"(::\w++)\(([0-9]++),( ?[0-9]++)\)")
 _CAST = r"(?>::[a-z]\w*+(?> [a-z]++)*+(?><[0-9]++; ?[0-9]++>)?+)?+"
 _NUMBER = r"-?[0-9]++(?>\.[0-9]++)?+(?>e[-+]?[0-9]++)?+"
-_CELL = rf"{_BLANK}(?:{_NUMBER}|e?'|\$[0-9]++|\?|null|true|false|default|{NOW}|now\(\)){_CAST}{_BLANK}"
+_VALUE = rf"(?:{_NUMBER}|e?'|\$[0-9]++|\?|null|true|false)"
+_CELL = rf"{_BLANK}(?:{_VALUE}|default|{NOW}|now\(\)){_CAST}{_BLANK}"
+_CAST_CALL = regex(rf"(?i)\bcast\(({_VALUE}) as ([a-z][\w ]*+(?>\([0-9]++, ?[0-9]++\))?+)\)")
+_IN_PARENTHESES = regex(rf"(?i)(?<=[(,])({_BLANK})\(({_VALUE}{_CAST})\)(?={_BLANK}[,)])")
 _FIRST_ROW = regex(rf"\({_CELL}(?>,{_CELL})*+\)", re.IGNORECASE)
 _PARENTHESES, _PARENTHESES_AND_BLANKS = str.maketrans("", "", "()"), str.maketrans("", "", "() \t\r\n")
 
@@ -140,15 +143,26 @@ def _list_in_use(sql: str) -> ValueList | None:
     return listed
 
 
+def _without_modifiers(skeleton: str) -> str:
+    """Replace the parentheses and comma of a cast to DECIMAL(12, 2), which must not split a cell."""
+    return _MODIFIERS.sub(r"\1<\2;\3>", skeleton) if "::" in skeleton else skeleton
+
+
+def _with_plain_cells(skeleton: str) -> str:
+    """Rewrite `CAST(1 AS int)` and `(1::int)`, as some drivers write a value, to `1::int` of the same length."""
+    skeleton = _CAST_CALL.sub(lambda call: f"{call[1]}::{call[2]}".ljust(len(call[0])), skeleton)
+    return _IN_PARENTHESES.sub(r"\1 \2 ", _without_modifiers(skeleton))
+
+
 def _list_at(sql: str, start: int, keyword: Literal["VALUES", "IN"]) -> ValueList | None:
     """Return the list at an offset if all its rows have the same number of plain cells, and otherwise None."""
     rest = sql[start:]
     has_quotes = "''" in rest
     pieces = _STRING.split(rest) if has_quotes else rest.split("'")
     skeleton, strings = STRING.join(pieces[::2]), pieces[1::2]
-    if "::" in skeleton:  # The parentheses and comma of DECIMAL(12, 2) must not split a cell.
-        skeleton = _MODIFIERS.sub(r"\1<\2;\3>", skeleton)
-    first = _FIRST_ROW.match(skeleton)
+    skeleton = _without_modifiers(skeleton)
+    if (first := _FIRST_ROW.match(skeleton)) is None and keyword == "VALUES":
+        first = _FIRST_ROW.match(skeleton := _with_plain_cells(skeleton))
     width = 1 if first is None else first[0].count(",") + 1
     row = _CELL if first is None else rf"{_BLANK}\({_CELL}(?>,{_CELL}){{{width - 1}}}\){_BLANK}"
     ending = r"(?=\))" if keyword == "IN" else r"(?=[);]|\Z|on\s|returning\s)"

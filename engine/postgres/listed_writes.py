@@ -121,7 +121,7 @@ class ListedValues:
                 raise DoubtfulError
             return None
         if (
-            column.target is None
+            (column.target is None or column.target.type != kind)
             and kind == _ALIASES["numeric"]
             and not all(map(_FITS_NUMERIC, filter(None, texts)))
         ):

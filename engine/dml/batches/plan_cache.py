@@ -123,7 +123,14 @@ def _plan(
         raise UnsupportedError("its source may have a collation")  # Neither Arrow nor `typeof` has it.
     if guard is not None and not has_only_given_rows(context, f"SELECT {guard.text}"):
         raise UnsupportedError("a policy reads a table")
-    is_bounded, draws = has_only_given_rows(context, plan.source), gateway.sequences.may_advance(plan.source)
+    # The source has a cast around each cell of VALUES, and is several times as long.
+    values = (
+        numbered.insert.query
+        if plan.verb == "INSERT" and numbered.insert and numbered.insert.is_values
+        else ""
+    )
+    is_bounded = has_only_given_rows(context, values or plan.source)
+    draws = gateway.sequences.may_advance(plan.source)
     if not is_bounded:
         check_streaming(statement.text)
     # Such values could not be used again if DuckDB had to take the statement over.

@@ -107,6 +107,7 @@ def test_doubles_are_rounded_as_numbers_are(session: Session, read: list[bool]) 
         "(1, 007, 5)",
         "(1, 'a', 2.5e0)",
         "(1, 'a', 5::TINYINT)",
+        "(1, 'a', 5::BIGINT)",
         "(1, 'a', DEFAULT)",
         "(1, 'a')",
         "(1, 'a', 5), ",

@@ -31,6 +31,25 @@ def test_cells_and_strings_are_split_by_column():
     assert sql[found.sample_start : found.sample_end].strip() == f", {row}"
 
 
+def test_calls_of_cast_and_parentheses_become_plain_cells():
+    row = "(('1'::int4), (NULL), CAST('a' AS timestamp with time zone), cast(-1.5 as numeric(9, 2)), ('b'))"
+    sql = f"INSERT INTO t VALUES {listed(row)} RETURNING CAST(1 AS int), (2)"
+    found = find_value_list(sql)
+    assert [column[-1] for column in found.cells] == [
+        "'::int4",
+        "NULL",
+        "'::timestamp with time zone",
+        "-1.5::numeric<9; 2>",
+        "'",
+    ]
+    assert sql[found.start : found.end].strip() == listed(row)
+
+
+@pytest.mark.parametrize("row", ["(f(1), 2)", "((1, 2), 3)", "((1)::int, 2)", "(try_cast(1 AS int), 2)"])
+def test_other_parentheses_are_left_to_the_lexer(row):
+    assert find_value_list(f"INSERT INTO t VALUES {listed(row)}") is None
+
+
 def test_a_list_that_is_too_long_to_cache_is_kept_only_while_it_is_in_use():
     sql = "INSERT INTO t VALUES " + ", ".join(["(1, 'a')"] * 40_000)
     listed = find_value_list(sql)

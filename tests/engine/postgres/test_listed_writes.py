@@ -81,3 +81,71 @@ def test_one_bad_row_fails_the_statement(client, last, sqlstate):
         client.execute(f"{insert(range(300))}, {last}")
     assert caught.value.sqlstate == sqlstate
     assert client.execute("SELECT count(*) FROM t").fetchall() == [(0,)]
+
+
+_DRIVER_CELLS = {
+    "timestamptz": (
+        ["'2026-03-29 02:30:00'::timestamp", "'2026-07-01T12:00:00.5'::timestamp", "NULL"],
+        ["'2026-07-01'::date", "'infinity'::date"],
+        ["CAST('Jan 2, 2026 11:00 PM' AS timestamp with time zone)"],
+        ["('2026-07-01 12:00:00+02')", "(NULL)"],
+    ),
+    "timestamp": (["'2026-07-01 23:30:00-05'::timestamptz"],),
+    "date": (["'2026-07-01 23:30:00-05'::timestamptz"], ["'2026-07-01 23:59:59'::timestamp"]),
+    "numeric(6, 2)": (
+        ["0.125", "-0.125", "0.12499999999999999", "-0.001", "999.995", "1.005", "9999.99", "7"],
+        ["('2.675'::numeric)", "1.005::numeric"],
+        ["1.2345::NUMERIC(8, 3)", "1.0049::NUMERIC(8, 3)"],
+        ["5::bigint", "-5::bigint"],
+    ),
+    "smallint": (["('5'::int8)"], ["2.5::numeric", "-2.5::numeric"]),
+    "varchar(5)": (["CAST('' AS character varying)", "'it''s'::character varying"],),
+}
+_DOUBTFUL_CELLS = [
+    ("numeric(6, 2)", ["9999.995"]),
+    ("numeric(6, 2)", ["1.00499999999999::numeric"]),
+    ("numeric(6, 2)", ["1.005::float8"]),
+    ("numeric", ["0.12345678901"]),
+    ("smallint", ["70000::bigint"]),
+    ("timestamptz", ["'2026-07-01 12:00+05'::timestamp", "'2026-07-01 12:00+05'"]),
+    ("date", ["'01/02/2026'::text"]),
+]
+
+
+def written(session, kind, cells, *, at_once):
+    """Insert rows with these cells, as a long list or one by one, and return their texts or the SQLSTATE."""
+    session.execute("DROP TABLE IF EXISTS d")
+    session.execute(f"CREATE TABLE d (id int PRIMARY KEY, v {kind}, filler text) SHARD BY HASH (id)")
+    rows = [f"({at}, {cell}, '{'x' * 4500}')" for at, cell in enumerate(cells * (1 + at_once))]
+    try:
+        for some in [rows] if at_once else [[row] for row in rows]:
+            session.execute(f"INSERT INTO d VALUES {', '.join(some)}")
+    except Error as error:
+        return error.sqlstate
+    return session.execute(f"SELECT DISTINCT id % {len(cells)}, v::text FROM d ORDER BY 1").fetchall()
+
+
+@pytest.mark.slow_except(2)
+@pytest.mark.parametrize("dialect", ["postgresql", "duckdb"])
+@pytest.mark.parametrize(
+    ("kind", "cells"),
+    [*((kind, cells) for kind in _DRIVER_CELLS for cells in _DRIVER_CELLS[kind]), *_DOUBTFUL_CELLS],
+)
+def test_a_long_list_writes_what_single_rows_do(session, kind, cells, dialect):
+    session.execute(f"SET dialect = '{dialect}'")
+    session.execute("SET TimeZone = 'Europe/Berlin'")
+    assert written(session, kind, cells, at_once=True) == written(session, kind, cells, at_once=False)
+
+
+@pytest.mark.internals
+@pytest.mark.slow_except(2)
+@pytest.mark.parametrize(
+    ("kind", "cells"), [(kind, cells) for kind in _DRIVER_CELLS for cells in _DRIVER_CELLS[kind]]
+)
+def test_the_values_of_drivers_are_not_translated(client, kind, cells, monkeypatch):
+    lengths, translated = [], translator.translated
+    monkeypatch.setattr(
+        translator, "translated", lambda *given: lengths.append(len(given[1])) or translated(*given)
+    )
+    assert len(written(client, kind, cells, at_once=True)) == len(cells)
+    assert max(lengths) < 1000
