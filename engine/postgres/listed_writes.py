@@ -53,6 +53,7 @@ _KINDS = {
 }
 _FITS_NUMERIC = re.compile(rf"-?[0-9]++(?:[.][0-9]{{1,{DEFAULT_SCALE}}})?").fullmatch
 _FLAT_ARRAY = re.compile(r"\{(?!\s*\{)").match
+_PASSES_TYPES = re.compile(r"(?i)\A\s*insert\b|\bselect\b")
 _VALUES = re.compile(r"(?is).*\bvalues\s*(?=\()")
 
 
@@ -110,6 +111,16 @@ class ListedValues:
         first = f"({typed})" if columns else _null_row(listed)
         return f"{sql[: listed.start]}{first}, {_null_row(listed)} {sql[listed.end :]}"
 
+    def _may_type_strings(self) -> bool:
+        """Return whether the strings of a relation may be read as another type than text, without a cast of their own.
+
+        A select list or an INSERT passes its types on to them (`dialect/additions/plan_casts.py`), but a join does not.
+        """
+        return (
+            _PASSES_TYPES.search(f"{self._sql[: self._listed.start]} {self._sql[self._listed.end :]}")
+            is not None
+        )
+
     def _normalized(self, column: ListedColumn, cells: Sequence[str], *, rounds: bool) -> pa.Array | None:
         """Return the texts that DuckDB reads as PostgreSQL reads a column. Raises DoubtfulError or DataError."""
         from .values.columns import normalized_column  # Imported lazily: it needs Arrow.
@@ -131,8 +142,7 @@ class ListedValues:
         if not column.has_strings:
             return as_array(texts)
         if kind == "VARCHAR":
-            # Without a target or a cast, the statement may use a string as a value of any type.
-            is_untyped = column.target is None and "::" not in cells[0]
+            is_untyped = column.target is None and "::" not in cells[0] and self._may_type_strings()
             if is_untyped and may_need_normalization(
                 context, [text for text in set(texts) if text is not None]
             ):

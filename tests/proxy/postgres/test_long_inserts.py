@@ -108,7 +108,10 @@ def test_now_has_the_same_value_in_all_rows(client: Client, seen, last: str, cou
 
 
 @pytest.mark.parametrize("cast", ["", "::text"])
-def test_a_relation_of_texts_is_not_translated_if_it_casts_them(client: Client, seen, cast: str) -> None:
+@pytest.mark.parametrize("source", ["{}", "(SELECT * FROM {}) AS s"])
+def test_a_relation_of_texts_is_not_translated_if_it_is_cast_or_joined(
+    client: Client, seen, cast: str, source: str
+) -> None:
     client.say(
         messages.Query(
             "SET dialect = 'postgresql'; CREATE TABLE u (id int PRIMARY KEY, n text) SHARD BY HASH (id)"
@@ -116,9 +119,10 @@ def test_a_relation_of_texts_is_not_translated_if_it_casts_them(client: Client, 
     )
     client.say(messages.Query("INSERT INTO u VALUES (7, '')"))
     rows = ", ".join(f"({number}, '{{1/2/26}}')" for number in range(1, 200))
-    sql = f"UPDATE u SET n = s.n FROM (VALUES (0, 'a'{cast}), {rows}) AS s (id, n) WHERE u.id = s.id"
+    relation = source.format(f"(VALUES (0, 'a'{cast}), {rows}) AS s (id, n)")
+    sql = f"UPDATE u SET n = s.n FROM {relation} WHERE u.id = s.id"
     assert client.say(messages.Query(sql)) == "C(UPDATE 1) ZI"
-    assert (sql in seen) == (not cast)
+    assert (sql in seen) == (not cast and "SELECT" in source)
     assert client.session.execute("SELECT n FROM u").fetchall() == [("{1/2/26}",)]
 
 
