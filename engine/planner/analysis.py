@@ -146,7 +146,7 @@ def _record_table(analysis: Analysis, node: exp.Table, catalog: Catalog) -> bool
     if not isinstance(node.this, exp.Identifier):
         analysis.others.append(node.this.sql(dialect=DIALECT) if node.this else name)
         return True
-    if not schema and _is_cte(node, name):
+    if not schema and is_cte(node, name):
         return True
     table = None if node.catalog else catalog.table(schema or "main", name)
     if table is None:
@@ -190,7 +190,7 @@ def _spells_name(span: str, schema: str, name: str) -> bool:
     return folded == wanted
 
 
-def _is_cte(node: exp.Expr, name: str) -> bool:
+def is_cte(node: exp.Expr, name: str) -> bool:
     """Return whether a CTE of this name is in scope at `node`."""
     ancestor: exp.Expr | None = node
     while ancestor is not None:

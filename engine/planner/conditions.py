@@ -9,6 +9,7 @@ account. Missing a condition costs time, never rows.
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from itertools import takewhile
 
 from sqlglot import exp
@@ -16,8 +17,9 @@ from sqlglot import exp
 from ..catalog.objects import Table
 from ..lazy import dataclass
 from ..types import INTEGER_TYPES, fold
-from .analysis import Analysis, TableRef, conjuncts, resolve
+from .analysis import Analysis, TableRef, conjuncts, resolve, source_count
 from .comparison import Comparison, Operator, comparison_of
+from .derived_tables import origin_of
 from .sqlglot_parser import DIALECT
 
 
@@ -52,8 +54,23 @@ def collect(analysis: Analysis, is_collated: Callable[[Table], bool]) -> Conditi
         if id(ref.scope) not in seen:
             seen.add(id(ref.scope))
             _collect_scope(analysis, ref.scope, conditions)
+    for select in analysis.root.find_all(exp.Select):
+        if source_count(select) > len(analysis.refs_of(select)):
+            _collect_derived(analysis, select, conditions)
     _propagate(conditions, is_collated)
     return conditions
+
+
+def _collect_derived(analysis: Analysis, select: exp.Select, conditions: Conditions) -> None:
+    """Add the filters that a query has on its subqueries and CTEs to the tables that these read."""
+    where = select.args.get("where")
+    for column, comparison in filter(None, map(comparison_of, conjuncts(where and where.this))):
+        # An outer join on the way may supply the NULL that such a condition accepts.
+        accepts_null = comparison.operator in (Operator.IS_NULL, Operator.IS_NOT_DISTINCT)
+        if not accepts_null and (origin := origin_of(analysis, select, column)) is not None:
+            ref, name = origin
+            if not is_position_sensitive(ref, ref.scope):
+                conditions.comparisons[ref].append(replace(comparison, column=name))
 
 
 def _collect_scope(analysis: Analysis, scope: exp.Expr, conditions: Conditions) -> None:
