@@ -64,9 +64,15 @@ def current_overrides(connection: duck.Connection) -> Settings:
     )
 
 
+def current_value(connection: duck.Connection, name: str) -> str | None:
+    """Return the value of a connection's setting as text. Raises errors.Error."""
+    ((value,),) = duck.rows(connection, "SELECT CAST(system.main.current_setting(?) AS VARCHAR)", [name])
+    return None if value is None else str(value)
+
+
 def current_time_zone(connection: duck.Connection) -> str:
     """Return the name of a connection's time zone. Raises errors.Error."""
-    return str(duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")[0][0])
+    return str(current_value(connection, "TimeZone"))
 
 
 def digest(connection: duck.Connection) -> str:

@@ -129,7 +129,7 @@ def _column(
         cells = [*map(bare.get, cells, cells, strict=True)]
         distinct = set(cells)
     if values is None:
-        texts, kind = _literal_texts(cells, distinct, strings, kind, rounds=is_assigned)
+        texts, kind = _literal_texts(cells, distinct, strings, kind, may_round=is_assigned)
     else:
         texts, kind = parameter_texts(values, kind)
     return ListedColumn(texts, kind, target, strings is not None or str in map(type, values or ()))
@@ -217,11 +217,16 @@ def parameter_texts(values: Sequence[Any], kind: str) -> tuple[Sequence[str | No
 
 
 def _literal_texts(
-    cells: Sequence[str], distinct: set[str], strings: Sequence[str | None] | None, kind: str, *, rounds: bool
+    cells: Sequence[str],
+    distinct: set[str],
+    strings: Sequence[str | None] | None,
+    kind: str,
+    *,
+    may_round: bool,
 ) -> tuple[Sequence[str | None], str]:
     """Return literals as texts, and the type to cast them to: `kind`, or their own for "".
 
-    With `rounds`, they may have more decimals than `kind`.
+    With `may_round`, they may have more decimals than `kind`.
     """
     nulls = distinct & _NULLS
     bare = distinct - nulls - {STRING}
@@ -229,7 +234,7 @@ def _literal_texts(
         if bool(bare) == (strings is not None):
             raise DoubtfulError
         kind = _own_type(bare) if bare else "VARCHAR"
-    elif bare and not _are_all(_unquoted_pattern(kind, rounds=rounds), bare):
+    elif bare and not _are_all(_unquoted_pattern(kind, may_round=may_round), bare):
         raise DoubtfulError
     if strings is None:
         return [None if cell in nulls else cell for cell in cells] if nulls else cells, kind
@@ -238,13 +243,13 @@ def _literal_texts(
     return [cell if cell in bare else string for cell, string in zip(cells, strings, strict=True)], kind
 
 
-def _unquoted_pattern(kind: str, *, rounds: bool = False) -> str:
+def _unquoted_pattern(kind: str, *, may_round: bool = False) -> str:
     """Return the pattern of the unquoted literals that a type takes as text. It may match nothing."""
     if (decimal := _DECIMAL.fullmatch(kind)) is None:
         return _UNQUOTED.get(kind, "(?!)")
     whole, scale = int(decimal[1]) - int(decimal[2]), int(decimal[2])
     exact = rf"-?{f'[0-9]{{1,{whole}}}' if whole else '0'}{f'(?:[.][0-9]{{1,{scale}}})?' if scale else ''}"
-    if not rounds or whole < 2:
+    if not may_round or whole < 2:
         return exact
     # With a digit to spare, rounding cannot overflow.
     return rf"-?[0-9]{{1,{min(whole - 1, _ROUNDED_DIGITS)}}}[.][0-9]{{1,{_ROUNDED_DIGITS}}}|{exact}"

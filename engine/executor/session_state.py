@@ -11,7 +11,7 @@ from ..cache import BoundedCache
 from ..gateway.binder import GatewayBinder
 from ..gateway.connections import SessionConnections
 from ..gateway.connections.parse_cache import ParseCache
-from ..gateway.connections.session_connections import SETTING_PREFIX
+from ..gateway.connections.session_connections import setting_key
 from ..gateway.gateway import Gateway
 from ..gateway.schema.collations import Collations
 from ..gateway.services.sessions import Client
@@ -101,7 +101,7 @@ class SessionState:
     @property
     def time_zone_settings(self) -> object:
         """Return the session's and the global setting of the time zone, for comparison. This runs no query."""
-        own = self.connections.settings.get(f"{SETTING_PREFIX}timezone")
+        own = self.connections.settings.get(setting_key("timezone"))
         return own, self.gateway.settings.duckdb.get("timezone")
 
     def note_drawn(self, value: int | None) -> None:

@@ -6,7 +6,7 @@ Whatever follows the name counts as the value, so that no spelling can hide a qu
 from __future__ import annotations
 
 from ..lazy import dataclass
-from .lexer import Lexeme
+from .lexer import Kind, Lexeme
 from .words import Words
 
 
@@ -48,7 +48,8 @@ class Configuration:
     @property
     def constant(self) -> str | None:
         """Return the unquoted value if it is a single string, number or word, otherwise None."""
-        return self.value[0].value if len(self.value) == 1 else None
+        is_constant = len(self.value) == 1 and self.value[0].kind is not Kind.PARAMETER
+        return self.value[0].value if is_constant else None
 
 
 def parse_configuration(text: str) -> Configuration:

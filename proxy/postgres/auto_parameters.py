@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from itertools import pairwise
 from typing import Any, NamedTuple
 
 from duckraft.engine.cache import BoundedCache
@@ -38,6 +39,7 @@ _MAX_SHAPES = 128
 _MAX_DIGITS = 18
 _COMPARISONS = frozenset({"=", "<>", "!=", "<", "<=", ">", ">="})
 _AFTER_CONDITION = frozenset({")", ";", "AND", "OR", "GROUP", "ORDER", "LIMIT", "HAVING", "UNION"})
+_CLAUSES = frozenset({"SELECT", "FROM", "WHERE", "GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT"})
 _CASTS = frozenset({"DATE", "TIMESTAMP", "TIMESTAMPTZ", "UUID"})
 """Drivers add one of these casts to the strings that they make of such values."""
 
@@ -138,9 +140,11 @@ class AutoParameters:
 
 
 def _is_compared(lexemes: Sequence[Lexeme], at: int) -> bool:
-    """Return whether a literal is a whole operand in a comparison of a column, somewhere after WHERE."""
+    """Return whether a literal is a whole operand in a comparison of a column in a WHERE clause."""
     words = [*(lexeme.upper or lexeme.text for lexeme in lexemes), ";", ";", ";"]
-    if "WHERE" not in words[:at]:
+    clauses = _clauses_around(words, at)
+    # GROUP BY repeats expressions, whose copies would differ in the numbers of their parameters.
+    if clauses[-1] != "WHERE" or "GROUP" in clauses:
         return False
     first, end = at, _after_literal(lexemes, words, at)
     while words[first - 1] == "," and (first := _literal_before(lexemes, words, first - 1)):
@@ -152,6 +156,19 @@ def _is_compared(lexemes: Sequence[Lexeme], at: int) -> bool:
         operator = lower - 1 if lower and words[lower - 1] == "BETWEEN" else at - 1
         is_whole = words[end] in _AFTER_CONDITION and words[operator] in (*_COMPARISONS, "BETWEEN")
     return is_whole and lexemes[operator - 1].kind in (Kind.WORD, Kind.QUOTED)
+
+
+def _clauses_around(words: Sequence[str], at: int) -> list[str]:
+    """Return the first word of the clause at each level of parentheses around a position, from the outermost."""
+    clauses = [""]
+    for before, word in pairwise(["", *words[:at]]):
+        if word == "(":
+            clauses.append(clauses[-1])
+        elif word == ")" and clauses[1:]:
+            clauses.pop()
+        elif word in _CLAUSES and before not in (".", "DISTINCT"):
+            clauses[-1] = word
+    return clauses
 
 
 def _after_literal(lexemes: Sequence[Lexeme], words: Sequence[str], at: int) -> int:

@@ -65,6 +65,9 @@ def test_the_deprecated_lookups_work() -> None:
         session.execute("CREATE TABLE t (v VARCHAR, id INTEGER PRIMARY KEY)")
         with pytest.deprecated_call():
             assert session.lookup("SELECT v FROM t WHERE id > $1") is None
+        for rest in ("1 LIMIT $1", "$1 OFFSET $1", "1 LIMIT 1 OFFSET $1", "$1 LIMIT 0"):
+            assert session.lookup(f"SELECT v FROM t WHERE id = {rest}") is None
+        assert session.lookup(f"{sql} LIMIT 1") is not None
         lookup = session.lookup(sql)
         assert (lookup.key.name, [column.name for column in lookup.columns]) == ("id", ["v"])
         assert (lookup.shard(7), lookup.shard("7")) == (session.plan(sql, [7]).shard, None)

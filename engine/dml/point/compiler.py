@@ -204,11 +204,11 @@ def _value(plan: PointPlan, compiler: Compiler, at: int, node: exp.Expr | None) 
     value = compiler.value(node, kind)
     plan.is_zoned |= compiler.is_zoned
     if kind == "TIMESTAMPTZ" and isinstance(node, exp.Literal | exp.Placeholder | exp.Parameter):
-        return partial(_in_session_zone, value, compiler.value(node, "TIMESTAMP"))
+        return partial(_instant, value, compiler.value(node, "TIMESTAMP"))
     return value
 
 
-def _in_session_zone(zoned: Evaluate, local: Evaluate, arguments: Arguments, row: Row) -> Any:
+def _instant(zoned: Evaluate, local: Evaluate, arguments: Arguments, row: Row) -> Any:
     """Evaluate a timestamp with an offset or, if the session's time zone is UTC, one without."""
     try:
         return zoned(arguments, row)

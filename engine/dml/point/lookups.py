@@ -46,11 +46,12 @@ def find_lookup(context: Context, sql: str) -> Lookup | None:
         return None
     if plan.filters or plan.computed or plan.key_set is not None or len(plan.table.layout.key) != 1:
         return None
-    try:
-        window = plan.row_set.window([None, *map(literal_value, found[1] if found else ())])
+    literals = [*map(literal_value, found[1] if found else ())]
+    try:  # LIMIT and OFFSET must leave the row whatever the parameter is.
+        windows = [plan.row_set.window([parameter, *literals]) for parameter in (0, 1)]
     except UnsupportedError:
         return None
-    if window.start or window.stop == 0:
+    if any(window.start or window.stop == 0 for window in windows):
         return None
     return Lookup(plan.table.table, plan.table.columns[0], tuple(plan.columns), version, plan.table)
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from ...adapter import duck
 from ...adapter.settings import BASELINE
-from ...gateway.connections.session_connections import SETTING_PREFIX
+from ...gateway.connections.session_connections import setting_key, variable_key
 from ...parser.configuration import parse_configuration
 from ...parser.lexer import first_word
 from ...types import Parameters, quote_identifier, quote_string
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 Setting = tuple[str, Parameters]
 """This is the statement that this node ran for a setting. It is only compared, or passed to `statement`."""
 
-_VARIABLE_PREFIX = "VARIABLE "
+_VARIABLE_PREFIX = variable_key("")
 _AFFECT_RESULTS = frozenset(map(str.lower, BASELINE))
 _NOT_FORWARDED = frozenset({"consistency", "max_staleness", "failover_timeout", "duckraft_catalog_version"})
 """These settings control how this session uses the cluster, and are not forwarded."""
@@ -44,7 +44,7 @@ def _inherited(state: SessionState) -> dict[str, Setting]:
     """Return as session settings those global ones of this node that decide what the session's statements mean."""
     shared, found = state.gateway.settings, dict[str, Setting]()
     for name in sorted(shared.changed_names & _AFFECT_RESULTS):
-        own = state.connections.settings.get(key := SETTING_PREFIX + name)
+        own = state.connections.settings.get(key := setting_key(name))
         if own is None or parse_configuration(own[0]).resets:
             value = shared.duckdb.get(name)
             sql = f"RESET SESSION {name}" if value is None else f"SET SESSION {name} = {quote_string(value)}"
@@ -56,9 +56,9 @@ def settings_with_role(state: SessionState) -> dict[str, Setting]:
     """Return the session's settings with its role and policy variables, for a node that checks privileges itself."""
     security, found = state.security, settings(state)
     for name in state.variables.custom.keys() - security.values.keys():
-        found.pop(_VARIABLE_PREFIX + name, None)  # The remote node has the locked settings in its catalog.
+        found.pop(variable_key(name), None)  # The remote node has the locked settings in its catalog.
     for name, value in security.values.items():
-        key = _VARIABLE_PREFIX + name
+        key = variable_key(name)
         is_typed = key in found and found[key][1] is not None and state.variables.custom.get(name) == value
         if "." in name and not is_typed:
             found[key] = variable_sql(name, value), None

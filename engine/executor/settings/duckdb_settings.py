@@ -14,10 +14,11 @@ from pathlib import Path
 from tempfile import TemporaryFile
 
 from ...adapter import duck
+from ...adapter.settings import current_value
 from ...disk.directory import file_error
 from ...errors import NotSupportedError, OperationalError, ProgrammingError
 from ...gateway.connections import SessionConnections
-from ...gateway.connections.session_connections import SETTING_PREFIX
+from ...gateway.connections.session_connections import setting_key, variable_key
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result, columns_of
 from ...monitoring.host.memory import default_memory_limit
@@ -25,7 +26,6 @@ from ...parser.configuration import Configuration
 from ...types import quote_identifier, quote_string
 from .setting_classes import NEUTRAL, REFUSED, SESSION_BY_DEFAULT, SESSION_ONLY, canonical
 
-_CURRENT_VALUE = "SELECT CAST(system.main.current_setting(?) AS VARCHAR)"
 _BYTEWISE_COLLATIONS = frozenset({"", "binary", "c", "posix", "default"})
 
 
@@ -54,17 +54,23 @@ def _apply_variable(gateway: Gateway, connections: SessionConnections, parsed: C
     if parsed.verb == "SET":
         _propagate_variable(connections, parsed.name)
     else:
-        connections.apply_to_shards(f"VARIABLE {parsed.name}", parsed.text)
+        connections.apply_to_shards(variable_key(parsed.name), parsed.text)
 
 
 def _apply_to_session(connections: SessionConnections, parsed: Configuration, name: str) -> None:
-    """Set or reset a setting of the session on its connections. Those opened later get the same value."""
+    """Set or reset a setting of the session on its connections."""
     sql = _for_session(parsed, name) if name in SESSION_ONLY else parsed.text
     duck.execute(connections.gateway, sql)
-    if parsed.constant is None and not parsed.resets:  # An expression may have another value next time.
-        ((value,),) = duck.rows(connections.gateway, _CURRENT_VALUE, [name])
+    _repeat_on_shards(connections, parsed, name, sql)
+
+
+def _repeat_on_shards(connections: SessionConnections, parsed: Configuration, name: str, sql: str) -> None:
+    """Give the session's current and later shard connections the value that `sql` has set on its gateway connection."""
+    # An expression may have another value next time.
+    if parsed.assigns and parsed.constant is None and not parsed.resets:
+        value = current_value(connections.gateway, name)
         sql = f"SET SESSION {name} = {'NULL' if value is None else quote_string(value)}"
-    connections.apply_to_shards(SETTING_PREFIX + name, sql)
+    connections.apply_to_shards(setting_key(name), sql)
 
 
 def _apply_in_any_scope(gateway: Gateway, connections: SessionConnections, parsed: Configuration) -> Result:
@@ -90,7 +96,7 @@ def _apply_in_any_scope(gateway: Gateway, connections: SessionConnections, parse
     if name == "threads":
         gateway.threads = duck.thread_count(connections.gateway)
     if scope != "GLOBAL" and (is_local or (verb == "PRAGMA" and not parsed.assigns)):
-        connections.apply_to_shards(SETTING_PREFIX + name, sql)
+        _repeat_on_shards(connections, parsed, name, sql)
     gateway.settings.note_change()
     return Result((), verb)
 
@@ -204,7 +210,7 @@ def _propagate_variable(connections: SessionConnections, name: str) -> None:
     value, kind = duck.rows(connections.gateway, f"SELECT {called}, system.main.typeof({called})")[0]
     cast = "$1" if kind in ('"NULL"', "NULL") else f"CAST($1 AS {kind})"
     connections.apply_to_shards(
-        f"VARIABLE {name}", f"SET VARIABLE {quote_identifier(name)} = {cast}", [value]
+        variable_key(name), f"SET VARIABLE {quote_identifier(name)} = {cast}", [value]
     )
 
 

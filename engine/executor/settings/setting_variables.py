@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING
 
 from ...access.visibility import VISIBLE_ROLES
 from ...adapter import duck
+from ...gateway.connections.referenced_names import has_dynamic_sql
+from ...gateway.connections.session_connections import variable_key
 from ...gateway.settings.setting_macros import VARIABLE, may_read_settings
 from ...lazy import regex
 from ...parser.session_functions import CURRENT_USER, SESSION_USER
@@ -26,6 +28,8 @@ if TYPE_CHECKING:
     from .session_settings import SessionSettings
 
 _SYSTEM_RELATION = regex(r"(?i)\b(?:duckraft(?:_pg|_information)?|show)\b")
+_PLAIN_SET = regex(r"(?i)\s*(?:re)?set\s[^($]*\Z")
+"""Such a statement reads nothing. It must be quick, so that a too short `statement_timeout` can be lengthened."""
 _SET_OWN = f"SET VARIABLE {VARIABLE} = CAST($1 AS MAP(VARCHAR, VARCHAR))"
 
 
@@ -68,9 +72,8 @@ class SettingVariables:
             return
         if self._catalog is not (catalog := self._gateway.catalog):
             self._read_definitions(catalog)
-        if lacks_own and (
-            self._definitions_read_own or self._temporaries.has_state or may_read_settings(sql)
-        ):
+        may_read_own = self._definitions_read_own or self._temporaries.has_state
+        if lacks_own and (may_read_own or _reads_own(sql)) and not _PLAIN_SET.match(sql):
             self._update_own()
         if not has_custom:
             return
@@ -91,7 +94,7 @@ class SettingVariables:
         texts = [definition.sql for definition in catalog.definitions]
         reading = list(filter(_reads_variables, texts))
         self._catalog, self._definitions_read_custom = catalog, bool(reading)
-        self._definitions_read_own = any(map(may_read_settings, texts))
+        self._definitions_read_own = any(map(_reads_own, texts))
         self._unread = {name for name in self._unread if not any(_may_read(text, name) for text in reading)}
 
     def _update_own(self) -> None:
@@ -110,7 +113,7 @@ class SettingVariables:
         ):
             if (value := security.get(name)) != self.custom.get(name):
                 self.custom[name] = "\0"  # The value stays unknown if a connection fails.
-                self._run(f"VARIABLE {name}", variable_sql(name, value))
+                self._run(variable_key(name), variable_sql(name, value))
                 self.custom[name] = value
                 self._connections.note_changed_setting()
 
@@ -120,10 +123,15 @@ class SettingVariables:
         self._connections.apply_to_shards(key, sql, parameters)
 
 
+def _reads_own(sql: str) -> bool:
+    """Return whether the SQL may read duckraft's own settings."""
+    return may_read_settings(sql) or has_dynamic_sql(sql)
+
+
 def _reads_variables(sql: str) -> bool:
-    """Return whether the SQL mentions `getvariable` or `duckdb_variables`, or may list roles."""
+    """Return whether the SQL mentions `getvariable` or `duckdb_variables`, computes SQL, or may list roles."""
     folded = sql.lower()
-    if "getvariable" in folded or "duckdb_variables" in folded:
+    if "getvariable" in folded or "duckdb_variables" in folded or has_dynamic_sql(folded):
         return True
     return ("duckraft" in folded or "show" in folded) and _may_read(sql, VISIBLE_ROLES)
 

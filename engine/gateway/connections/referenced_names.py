@@ -23,6 +23,11 @@ _PLAIN = re.compile(r"[^\"'\\]*")
 """Such a name has only one spelling apart from its case, even inside quotes and strings."""
 
 
+def has_dynamic_sql(text: str) -> bool:
+    """Return whether the SQL may run other SQL that it builds or gets as a parameter."""
+    return _DYNAMIC_SQL.search(text.lower()) is not None
+
+
 def reachable_tables(text: str, catalog: Catalog, tables: Iterable[Table]) -> list[Table]:
     """Return those of `tables` that the SQL may read, directly or through the catalog's views and macros."""
     may_use = name_matcher(text, catalog)
@@ -36,7 +41,7 @@ def name_matcher(text: str, catalog: Catalog) -> Callable[[str], bool]:
     while found := [definition for definition in waiting if _may_contain(sql, definition.name)]:
         sql = "\n".join([sql, *(fold(definition.sql) for definition in found)])
         waiting = [definition for definition in waiting if definition not in found]
-    everything = _DYNAMIC_SQL.search(sql) is not None
+    everything = has_dynamic_sql(sql)
     return lambda name: everything or _may_contain(sql, name)
 
 

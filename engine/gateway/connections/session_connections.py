@@ -35,11 +35,21 @@ if TYPE_CHECKING:
 PROFILING = "duckraft_profiling"
 """This is the key of the setting that turns profiling on or off for all connections of a session."""
 
-SETTING_PREFIX = " "
-"""The key of one of DuckDB's settings is this and its name, so that it differs from those of variables."""
-
 _NOTICES_MAX = 100
 """A session retains at most this many unread notices."""
+
+
+def setting_key(name: str) -> str:
+    """Return the key in `SessionConnections.settings` for the lowercase name of one of DuckDB's settings."""
+    return f" {name}"
+
+
+def variable_key(name: str) -> str:
+    """Return the key in `SessionConnections.settings` for a variable."""
+    return f"VARIABLE {name}"
+
+
+_LOGGED_KEYS = frozenset(setting_key(name.lower()) for name in settings.BASELINE)
 
 
 class SessionConnections:
@@ -264,11 +274,11 @@ class SessionConnections:
         return self._zone[1]
 
     def _read_settings[T](self, read: Callable[[duck.Connection], T]) -> T:
-        """Return what `read` finds in DuckDB's settings. Sessions that have set the same ones share the result.
+        """Return what `read` finds in the settings that are logged with writes.
 
-        This does not disturb an open result.
+        Sessions that have set the same ones share the result. This does not disturb an open result.
         """
-        own = [sql for key, (sql, _) in self._settings.items() if key.startswith(SETTING_PREFIX)]
+        own = [sql for key, (sql, _) in self._settings.items() if key in _LOGGED_KEYS]
 
         def compute() -> T:
             with closing(duck.cursor(self.instance)) as connection:

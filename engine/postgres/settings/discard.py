@@ -40,7 +40,7 @@ def discard_temporaries(state: ConfiguredClient) -> None:
     if context.temporaries.has_state:
         for kind, name, _ in _run(state, _TEMPORARY_OBJECTS):
             _run(state, f"DROP {kind} IF EXISTS temp.main.{quote_identifier(name)}")
-        if context.connections.transactions.current is None:  # A rollback would bring them back.
+        if context.connections.transactions.current is None:  # A rollback may bring some back.
             context.temporaries.note_all_dropped()
 
 

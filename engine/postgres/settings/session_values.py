@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from ...access.builtin import LOCAL_SETTINGS
 from ...adapter import duck
+from ...adapter.settings import current_value
 from ...errors import ProgrammingError
 from ...executor.settings.security_settings import ROLE, is_security_setting
 from ...lazy import dataclass
@@ -83,8 +84,7 @@ def time_zone(gateway: Gateway, value: str) -> str:
 def _global_value(gateway: Gateway, name: str) -> str:
     """Return the value that a DuckDB setting has in a session that has not set it. Raises errors.Error."""
     with gateway.internal_connection() as connection:
-        asked = "SELECT CAST(system.main.current_setting(?) AS VARCHAR)"
-        return str(duck.rows(connection, asked, [name])[0][0])
+        return str(current_value(connection, name))
 
 
 @dataclass(frozen=True, slots=True)

@@ -56,11 +56,17 @@ def test_reset_undoes_a_setting_everywhere(session: Session) -> None:
     assert rows(session, ON_A_SHARD.format("getvariable('x')")) == [(None,)]
 
 
-def test_a_connection_opened_later_gets_the_value_that_an_expression_had(session: Session) -> None:
-    session.execute("SET VARIABLE zone = 'Asia/Tokyo'")
-    session.execute("SET TimeZone = getvariable('zone')")
-    session.execute("SET VARIABLE zone = 'Europe/Paris'")
-    assert rows(session, ON_A_SHARD.format("current_setting('TimeZone')")) == [("Asia/Tokyo",)]
+@pytest.mark.parametrize("expression", ["getvariable('x')", "$x"])
+@pytest.mark.parametrize(("name", "value"), [("TimeZone", "Asia/Tokyo"), ("perfect_ht_threshold", 10)])
+def test_a_connection_opened_later_gets_the_value_that_an_expression_had(
+    session: Session, expression: str, name: str, value: object
+) -> None:
+    session.execute(f"SET VARIABLE x = {value!r}")
+    session.execute(f"SET {name} = {expression}")
+    session.execute("SET VARIABLE x = 'Europe/Paris'")
+    assert rows(session, ON_A_SHARD.format(f"current_setting('{name}')")) == [(value,)]
+    session.execute("INSERT INTO t VALUES (10)")
+    assert rows(session, "SELECT count(*) FROM t") == [(11,)]
 
 
 def test_a_setting_that_fails_is_not_remembered(session: Session) -> None:

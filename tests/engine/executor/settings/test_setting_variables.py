@@ -4,6 +4,7 @@ import pytest
 
 from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
+from duckraft.engine.executor.settings.setting_variables import SettingVariables
 from tests.engine.row_security.support import run
 
 READ = "current_setting('lock_timeout')"
@@ -13,6 +14,10 @@ WAYS = {
     "all shards": ([], [f"SELECT max({READ} || v) FROM t"]),
     "listing": ([], ["SELECT value FROM duckdb_settings() WHERE name = 'lock_timeout'"]),
     "system table": ([], ["SELECT value FROM duckraft.settings WHERE name = 'lock_timeout'"]),
+    "computed": (
+        ["SET VARIABLE q = $$SELECT value FROM duckdb_settings() WHERE name = 'lock_timeout'$$"],
+        ["FROM query(getvariable('q'))"],
+    ),
     "view": ([f"CREATE VIEW w AS SELECT {READ} AS a"], ["FROM w"]),
     "temporary view": ([f"CREATE TEMP VIEW w AS SELECT {READ} AS a"], ["FROM w"]),
     "macro": ([f"CREATE MACRO m() AS {READ}"], ["SELECT m()"]),
@@ -58,3 +63,10 @@ def test_a_setting_that_no_sql_reads_costs_no_query(monkeypatch):
         assert not [sql for sql in sent if "VARIABLE" in sql]
         assert run(session, f"SELECT {READ}") == [("1s",)]
         assert [sql for sql in sent if "VARIABLE" in sql]
+
+
+def test_a_timeout_can_be_reset_however_long_copying_the_settings_takes(monkeypatch):
+    with Database.open(shards=1) as database, database.session() as session:
+        run(session, f"CREATE VIEW w AS SELECT {READ} AS a", "SET statement_timeout = '10s'")
+        monkeypatch.setattr(SettingVariables, "_update_own", lambda _: pytest.fail("it was copied"))
+        run(session, "SET statement_timeout = '20s'", "RESET statement_timeout")
