@@ -32,7 +32,9 @@ def explain_secured(
     context.connections.transactions.check_usable()
     sql = secured.statement.text.strip()
     analysis = analyse(without_row_locks(sql), context.gateway.placed)
-    found = {} if analysis is None else routers(analysis, collect(analysis, context.session.collations.has))
+    session, found = context.session, {}
+    if analysis is not None:
+        found = routers(analysis, collect(analysis, session.collations.has, session.calls_macro))
     routes = [router.route(secured.parameters) for router in found.values()]
     if explain.kind is StatementKind.EXPLAIN_ROUTE:
         return routes_result(

@@ -75,6 +75,7 @@ class SessionState:
             lambda: connections.gateway,
             connections.probe_connection,
             self.collations.has,
+            self.calls_macro,
             lambda: gateway.catalog.definitions,
             lambda: self.temporaries.has_macros or gateway.has_foreign_functions or gateway.has_macros,
             gateway.statistics.estimates,
@@ -103,6 +104,10 @@ class SessionState:
         """Return the session's and the global setting of the time zone, for comparison. This runs no query."""
         own = self.connections.settings.get(setting_key("timezone"))
         return own, self.gateway.settings.duckdb.get("timezone")
+
+    def calls_macro(self, sql: str) -> bool:
+        """Return whether SQL may call a scalar macro of the catalog or of this session."""
+        return self.temporaries.has_macros or self.gateway.calls_macro(sql)
 
     def note_drawn(self, value: int | None) -> None:
         """Record the session's most recent sequence value, or None if that is no longer known."""

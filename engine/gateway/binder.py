@@ -76,6 +76,7 @@ class GatewayBinder:
     - `connection` returns the session's current connection, which can change over its lifetime.
     - `probe_connection` provides a connection for queries that may fail to bind, which would abort a transaction.
     - `is_collated` returns whether a table has a collation.
+    - `calls_macro` returns whether SQL may call a user's scalar macro.
     - `definitions` returns an object whose identity changes whenever a macro changes.
     - `has_more` returns whether functions other than DuckDB's built-in ones may exist.
     - `estimates` has the database's cardinality feedback.
@@ -86,6 +87,7 @@ class GatewayBinder:
         connection: Callable[[], duck.Connection],
         probe_connection: Callable[[], AbstractContextManager[duck.Connection]],
         is_collated: Callable[[Table], bool],
+        calls_macro: Callable[[str], bool],
         definitions: Callable[[], object],
         has_more: Callable[[], bool],
         estimates: Estimates,
@@ -96,6 +98,7 @@ class GatewayBinder:
         self._connection = connection
         self._probe_connection = probe_connection
         self.is_collated = is_collated
+        self.calls_macro = calls_macro
         self._definitions = definitions
         self._defined: object = None
         self._has_more_functions = has_more

@@ -42,6 +42,10 @@ class Binder(Protocol):
         """Return whether any column of a table has a collation."""
         ...
 
+    def calls_macro(self, sql: str, /) -> bool:
+        """Return whether SQL may call a user's scalar macro."""
+        ...
+
     def counts(self, sql: str) -> tuple[int, ...] | None:
         """Run a small counting query for an estimate, and return its single row, or None on failure."""
         ...

@@ -43,10 +43,13 @@ class Conditions:
     links: list[JoinEquality]
 
 
-def collect(analysis: Analysis, is_collated: Callable[[Table], bool]) -> Conditions:
+def collect(
+    analysis: Analysis, is_collated: Callable[[Table], bool], calls_macro: Callable[[str], bool] | None = None
+) -> Conditions:
     """Collect each table's constant filters and the join equalities, and propagate the filters across the joins.
 
-    `is_collated` returns whether a table may have a column with a collation.
+    `is_collated` returns whether a table may have a column with a collation. Filters on subqueries count only if
+    `calls_macro` rules out a macro, which may hide a window function or read a CTE.
     """
     conditions = Conditions({ref: [] for ref in analysis.refs}, [])
     seen: set[int] = set()
@@ -54,9 +57,10 @@ def collect(analysis: Analysis, is_collated: Callable[[Table], bool]) -> Conditi
         if id(ref.scope) not in seen:
             seen.add(id(ref.scope))
             _collect_scope(analysis, ref.scope, conditions)
-    for select in analysis.root.find_all(exp.Select):
-        if source_count(select) > len(analysis.refs_of(select)):
-            _collect_derived(analysis, select, conditions)
+    if calls_macro is not None and not calls_macro(analysis.text):
+        for select in analysis.root.find_all(exp.Select):
+            if source_count(select) > len(analysis.refs_of(select)):
+                _collect_derived(analysis, select, conditions)
     _propagate(conditions, is_collated)
     return conditions
 

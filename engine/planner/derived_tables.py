@@ -33,7 +33,13 @@ def origin_of(analysis: Analysis, select: exp.Select, column: exp.Column) -> tup
         return None
     if (ref := resolve(analysis, inner, passed)) is None:
         return origin_of(analysis, inner, passed)
-    return (ref, passed.name) if fold(passed.name) in ref.column_names else None
+    is_visible = fold(passed.name) in ref.column_names and not _only_filters(ref.node)
+    return (ref, passed.name) if is_visible else None
+
+
+def _only_filters(source: exp.Expr) -> bool:
+    """Return whether a relation is the right side of a SEMI or ANTI join, whose columns the query does not see."""
+    return isinstance(source.parent, exp.Join) and source.parent.kind.upper() in ("SEMI", "ANTI")
 
 
 def _sources(select: exp.Select) -> list[exp.Expr]:
@@ -49,7 +55,7 @@ def _sources(select: exp.Select) -> list[exp.Expr]:
 def _source_of(select: exp.Select, column: exp.Column) -> exp.Expr | None:
     """Return the relation that a column names, or without a qualifier the only one."""
     named = [one for one in _sources(select) if fold(column.table) in ("", fold(one.alias_or_name))]
-    return named[0] if len(named) == 1 and not column.db else None
+    return named[0] if len(named) == 1 and not column.db and not _only_filters(named[0]) else None
 
 
 def _query_of(analysis: Analysis, source: exp.Expr) -> exp.Select | None:
@@ -80,18 +86,27 @@ def _treats_rows_alike(select: exp.Select) -> bool:
 
 def _passed_column(select: exp.Select, name: str) -> exp.Column | None:
     """Return the input column that a query gives this name, or None if that is an expression or uncertain."""
-    named = [item.unalias() for item in select.expressions if fold(item.alias_or_name) == fold(name)]
-    expanding = [
-        item
-        for item in select.expressions
-        if item.is_star or item.find(exp.Columns, exp.Explode, exp.Unnest) is not None
-    ]
-    if len(named) + len(expanding) != 1 or _RENAMED.search(name):
+    items = select.expressions
+    places = [at for at, item in enumerate(items) if fold(item.alias_or_name) == fold(name) or _expands(item)]
+    if len(places) != 1 or _RENAMED.search(name):
         return None
-    if named:
-        return named[0] if isinstance(named[0], exp.Column) else None
-    item = expanding[0]
+    # The first column of a name keeps it, and DuckDB makes up the name of an expression without an alias.
+    if not all(isinstance(earlier, exp.Alias | exp.Column) for earlier in items[: places[0]]):
+        return None
+    if not _expands(item := items[places[0]]):
+        passed = item.unalias()
+        return passed if isinstance(passed, exp.Column) else None
     star = item.this if isinstance(item, exp.Column) and not item.db else item
     if not isinstance(star, exp.Star) or any(star.args.values()):
         return None
     return exp.column(name, item.table) if isinstance(item, exp.Column) else exp.column(name)
+
+
+def _expands(item: exp.Expr) -> bool:
+    """Return whether an item of a select list may yield several columns, with names that it does not show."""
+    return any(
+        isinstance(node, exp.Columns | exp.Explode | exp.Unnest)
+        or (isinstance(node, exp.Star) and not isinstance(node.parent, exp.Count))
+        or (isinstance(node, exp.Anonymous) and fold(node.name) in ("unlist", "unnest"))
+        for node in item.walk()
+    )

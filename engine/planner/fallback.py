@@ -90,7 +90,7 @@ def _covering_scan(
             table, table.name, tuple(range(table.strategy.shard_count)), "any row may be used"
         ), ""
     routes = [
-        routers(analysis, collect(analysis, binder.is_collated))[ref].route(parameters)
+        routers(analysis, collect(analysis, binder.is_collated, binder.calls_macro))[ref].route(parameters)
         for analysis, ref in scans
     ]
     shards = tuple(sorted({shard for route in routes for shard in route.shards}))

@@ -262,7 +262,7 @@ class _Planner:
     def _with_routes(self, analysis: Analysis) -> Query:
         """Collect a statement's conditions, select each table's shards by its shard key, and return the `Query`."""
         binder = self._shards.binder
-        conditions = collect(analysis, binder.is_collated)
+        conditions = collect(analysis, binder.is_collated, binder.calls_macro)
         self._routers.append(routers(analysis, conditions))
         routes = {ref: router.route(self._parameters) for ref, router in self._routers[-1].items()}
         # Arrow has no collations, so collated rows are read where they are attached.

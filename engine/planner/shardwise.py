@@ -57,7 +57,7 @@ def _block(text: str, parameters: Parameters, catalog: Catalog, binder: Binder) 
         return "it uses values that differ between shards"
     if not binder.same_meaning(text, analysis.root.sql(dialect=DIALECT)):
         return "the query could not be parsed reliably"
-    conditions = collect(analysis, binder.is_collated)
+    conditions = collect(analysis, binder.is_collated, binder.calls_macro)
     routes = {ref: router.route(parameters) for ref, router in routers(analysis, conditions).items()}
     select = analysis.root
     while (inner := _only_source(select, binder)) is not None:

@@ -143,8 +143,8 @@ def _is_compared(lexemes: Sequence[Lexeme], at: int) -> bool:
     """Return whether a literal is a whole operand in a comparison of a column in a WHERE clause."""
     words = [*(lexeme.upper or lexeme.text for lexeme in lexemes), ";", ";", ";"]
     clauses = _clauses_around(words, at)
-    # GROUP BY repeats expressions, whose copies would differ in the numbers of their parameters.
-    if clauses[-1] != "WHERE" or "GROUP" in clauses:
+    # GROUP BY and ORDER BY repeat expressions, whose copies would differ in the numbers of their parameters.
+    if clauses[-1] != "WHERE" or "GROUP" in clauses or "ORDER" in clauses:
         return False
     first, end = at, _after_literal(lexemes, words, at)
     while words[first - 1] == "," and (first := _literal_before(lexemes, words, first - 1)):

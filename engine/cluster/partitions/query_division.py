@@ -159,7 +159,7 @@ def _session_dependency(context: Context, sql: str) -> str | None:
         or (groups is not None and groups.begun)
     ):
         return "its transaction has uncommitted writes or its own snapshot"
-    if context.temporaries.has_macros or context.gateway.calls_macro(sql):
+    if context.session.calls_macro(sql):
         return "it may call a macro, which is not available on the shards"
     return "a temporary table hides a permanent table" if temporary.shadows_table(context, sql) else None
 

@@ -161,7 +161,7 @@ def local_exchanges(context: Context, sql: str, *, on_replicas: bool) -> Exchang
     is_repeatable = transaction is not None and transaction.isolation is Isolation.REPEATABLE_READ
     if is_repeatable or context.connections.snapshots.is_held:
         return None  # An error in the plan would end the snapshot.
-    if context.temporaries.has_macros or gateway.calls_macro(sql):
+    if context.session.calls_macro(sql):
         return None
     shards = set(gateway.transactions.stores)
 

@@ -338,7 +338,7 @@ def _run_planner(
         version = context.gateway.catalog.version
         return Planned(over_views(sql, version, "it was planned by the coordinator"), sql, None)
     allow = frozenset(Tier) if context.settings.allowed_tiers is None else context.settings.allowed_tiers
-    if context.temporaries.has_macros or context.gateway.calls_macro(sql):
+    if context.session.calls_macro(sql):
         # A shard lacks the session's macros, and would show only its own rows to any other macro.
         allow -= {Tier.ROUTE}
     allow -= {without}

@@ -42,7 +42,7 @@ def aggregate_before_joins(analysis: Analysis, binder: Binder) -> bool:
     """Rewrite SELECTs in place to aggregate before joining where that pays off, and return whether any changed."""
     if sum(not ref.table.is_reference for ref in analysis.refs) < 2:
         return False
-    conditions = collect(analysis, binder.is_collated)
+    conditions = collect(analysis, binder.is_collated, binder.calls_macro)
     changed = False
     for select in list(analysis.root.find_all(exp.Select)):
         refs = [ref for ref in analysis.refs_of(select) if not ref.table.is_reference]

@@ -6,7 +6,8 @@ import pytest
 pytestmark = [pytest.mark.sql, pytest.mark.usefixtures("rows_stay_pending")]
 
 TABLES = ("CREATE TABLE t (k INT, id INT, v INT, PRIMARY KEY (k, id))", "CREATE TABLE r (n INT PRIMARY KEY)")
-ROWS = (
+SETUP = (
+    "CREATE MACRO share(x) AS x / sum(x) OVER ()",
     "INSERT INTO t SELECT range % 8, range, range % 3 FROM range(40)",
     "INSERT INTO r SELECT range FROM range(10)",
     "INSERT INTO t VALUES (5, 5, 2), (6, 41, 1), (1, 42, 5) ON CONFLICT DO UPDATE SET v = excluded.v + 1",
@@ -42,6 +43,12 @@ UNPRUNED = [
     "SELECT * FROM (FROM t) AS d WHERE k = 5 OR v = 1",
     "SELECT n FROM (SELECT n AS k, n FROM r) AS o WHERE EXISTS (FROM (SELECT id FROM t) AS d WHERE k = 5 AND id = 6)",
     "WITH a AS (FROM t) SELECT k, (SELECT count(*) FROM a) FROM a WHERE k = 5",
+    "SELECT * FROM (SELECT (v), k AS v FROM t) AS d WHERE v = 1",
+    "SELECT * FROM (SELECT * LIKE 'v', k AS v FROM t) AS d WHERE v = 1",
+    "SELECT * FROM (SELECT unlist({'k': v}) AS s, k FROM t) AS d WHERE k = 1",
+    'SELECT * FROM (SELECT v + 1, k AS "(v + 1)" FROM t) AS d WHERE "(v + 1)" = 1',
+    "SELECT * FROM (SELECT k, share(v) AS s FROM t) AS d WHERE k = 5",
+    "FROM (SELECT n AS k FROM r) AS o WHERE EXISTS (FROM (FROM r SEMI JOIN t ON n = id) AS d WHERE k = 5 AND n = 0)",
     "WITH a (v, id, k) AS (FROM t) SELECT * FROM a WHERE k = 1",
 ]
 
@@ -49,13 +56,13 @@ UNPRUNED = [
 @pytest.fixture(scope="module")
 def plain():
     with duckdb.connect() as connection:
-        connection.execute(";".join((*TABLES, *ROWS)))
+        connection.execute(";".join((*TABLES, *SETUP)))
         yield connection
 
 
 @pytest.mark.parametrize("queries", [PRUNED, UNPRUNED], ids=["pruned", "unpruned"])
 def test_results_are_duckdbs(session, plain, queries):
-    for sql in (f"{TABLES[0]} SHARD BY HASH (k)", f"{TABLES[1]} REFERENCE", *ROWS):
+    for sql in (f"{TABLES[0]} SHARD BY HASH (k)", f"{TABLES[1]} REFERENCE", *SETUP):
         session.execute(sql)
     for sql in queries:
         found, expected = (sorted(map(repr, one.execute(sql).fetchall())) for one in (session, plain))

@@ -168,6 +168,7 @@ def test_a_parameter_compares_like_its_literal(connection, kind):
         "SELECT id FROM t WHERE tenant = 1 AND v = coalesce(NULL, {}) ORDER BY id",
         "SELECT id FROM t WHERE tenant = 1 AND date '2026-01-01' + v > '2026-01-0{}'::date + 1 ORDER BY id",
         "SELECT v = {0}, count(*) FROM t WHERE tenant = 1 GROUP BY v = {0} ORDER BY 1",
+        "SELECT count(*) FILTER (WHERE v = {0}) FROM t UNION SELECT 9 ORDER BY count(*) FILTER (WHERE v = {0})",
         "SELECT count(*) FILTER (WHERE id > 0), v IN ({0}) FROM t GROUP BY v IN ({0}) ORDER BY 2",
         "WITH c AS (SELECT * FROM t WHERE tenant = 1) SELECT (v = {0}), count(*) FROM c GROUP BY (v = {0}) ORDER BY 1",
     ],

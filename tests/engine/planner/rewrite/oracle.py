@@ -49,6 +49,7 @@ class RewriteOracle:
             lambda: connection,
             lambda: nullcontext(connection),
             lambda table: False,
+            lambda sql: False,
             lambda: None,
             has_more=lambda: True,
             estimates=Estimates(),
