@@ -43,7 +43,7 @@ from .evaluation import Evaluation, declining
 from .finished_source import as_input, source_digest
 from .normalization import with_conflict_columns
 from .plans import SOURCE, BatchPlan
-from .row_lookup import distinct_prefix, values_in
+from .row_lookup import distinct_prefix, values_in, without_nulls
 from .syntax import copies
 
 _Sql = Callable[[int, str], str]
@@ -60,6 +60,8 @@ def distribute(evaluation: Evaluation) -> Result:
         source = source.slice(0, distinct_prefix(values_in(plan.target, source, plan.merge.key.positions)))
     if row_counts is not None and plan.returning:
         raise UnsupportedError("each execution has rows to return")
+    if row_counts is None:
+        source = _without_null_keys(plan, source)
     _check_supported(plan, source, has_policies=bool(connections.row_guards))
     with declining():
         shards = key_hashes.shards_of(gateway.internal_connection, table, source)
@@ -168,6 +170,19 @@ def _exclusive_keys(plan: BatchPlan, source: pa.RecordBatch) -> set[Key] | None:
         return set()  # A group declines a repeated key.
     keys = set(values_in(plan.target, source, plan.merge.key.positions))
     return keys if len(keys) == len(source) else None
+
+
+def _without_null_keys(plan: BatchPlan, source: pa.RecordBatch) -> pa.RecordBatch:
+    """Return a source without the rows that can neither match nor insert. Raises UnsupportedError if none is left.
+
+    A group that got only such rows would leave the statement to DuckDB, and lock its whole table for that.
+    """
+    merge = plan.merge
+    if merge.key is None or merge.unmatched or not merge.parts:
+        return source
+    if not (present := without_nulls(source, plan.target.names(merge.key.positions))):
+        raise UnsupportedError("every key is NULL")
+    return take(source, present) if len(present) < len(source) else source
 
 
 def _check_supported(plan: BatchPlan, source: pa.RecordBatch, *, has_policies: bool) -> None:

@@ -48,6 +48,19 @@ def test_each_worker_gets_a_different_job(database: Database, sql: str) -> None:
         worker.execute("ROLLBACK")
 
 
+@pytest.mark.parametrize("returning", ["", "RETURNING id"])
+def test_a_null_among_the_keys_of_a_write_locks_nothing(database: Database, returning: str) -> None:
+    holder, worker = database.session(), database.session()
+    holder.execute("INSERT INTO jobs SELECT i, false, NULL FROM range(3, 40) AS t(i)")
+    holder.execute("BEGIN")
+    holder.execute(f"{TAKE} WHERE id IN ({', '.join(map(str, range(10, 40)))})")
+    worker.execute("SET lock_timeout = '5s'")
+    for keys, count in {"NULL": 0, "NULL, NULL": 0, **{f"{key}, NULL": 1 for key in range(1, 9)}}.items():
+        assert worker.execute(f"{TAKE} WHERE id IN ({keys}) {returning}").rowcount == count
+    holder.execute("ROLLBACK")
+    assert rows(worker, "SELECT count(*), max(id) FROM jobs WHERE done") == [(8, 8)]
+
+
 def test_without_begin_it_is_one_transaction(session: Session) -> None:
     first = "(SELECT id FROM jobs WHERE id = 1 FOR UPDATE)"
     assert error_of(session, f"UPDATE jobs SET done = 'x' || id WHERE id = {first}").sqlstate == "22P02"
