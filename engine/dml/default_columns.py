@@ -13,6 +13,7 @@ from contextlib import suppress
 from ..errors import Error
 from ..executor.context import Context
 from ..lazy import regex
+from ..parser.edits import blanked
 from ..parser.insert import InsertParts, parse_insert
 from ..parser.reader import Reader
 from ..parser.value_lists import STRING, ValueList, find_value_list
@@ -36,7 +37,7 @@ def without_default_columns(context: Context, sql: str) -> str:
         return sql
     columns = zip(*([sql[start:end] for start, end in row] for row in rows[1:]), strict=True)
     unused = _unused(context, sql[: rows[1][0][0]], columns)
-    return _blanked(sql, (span for row in rows for span in _with_commas(row, unused))) if unused else sql
+    return blanked(sql, (span for row in rows for span in _with_commas(row, unused))) if unused else sql
 
 
 def _without_listed_defaults(context: Context, sql: str, listed: ValueList) -> str:
@@ -54,7 +55,7 @@ def _without_listed_defaults(context: Context, sql: str, listed: ValueList) -> s
     for pattern in (_BEFORE_CELL, _AFTER_CELLS):
         outside = pattern.sub(lambda found: " " * len(found[0]), outside)
     pieces[::2] = outside.split(STRING)
-    return _blanked(head, _with_commas(rows[0], unused)) + STRING.join(pieces) + sql[listed.end :]
+    return blanked(head, _with_commas(rows[0], unused)) + STRING.join(pieces) + sql[listed.end :]
 
 
 def _items(parts: InsertParts) -> list[list[_Span]]:
@@ -94,12 +95,3 @@ def _with_commas(items: list[_Span], unused: Collection[int]) -> list[_Span]:
     last = max(at for at in range(len(items)) if at not in unused)
     leading = [(items[at][0], items[at + 1][0]) for at in range(last) if at in unused]
     return [*leading, (items[last][1], items[-1][1])]
-
-
-def _blanked(sql: str, spans: Iterable[_Span]) -> str:
-    """Replace some ascending parts of a text by blanks."""
-    pieces, done = list[str](), 0
-    for start, end in spans:
-        pieces += sql[done:start], " " * (end - start)
-        done = end
-    return "".join(pieces) + sql[done:]

@@ -70,10 +70,13 @@ def commas(lexemes: list[Lexeme], opening: int, closing: int) -> list[Lexeme]:
 
 
 def blanked(text: str, spans: Iterable[tuple[int, int]]) -> str:
-    """Replace spans with spaces, which preserves all other offsets."""
-    for start, end in spans:
-        text = text[:start] + " " * (end - start) + text[end:]
-    return text
+    """Replace spans with spaces, which preserves all other offsets. The spans may overlap."""
+    pieces, done = list[str](), 0
+    for start, end in sorted(spans):
+        if end > done:
+            pieces += text[done:start], " " * (end - max(start, done))
+            done = end
+    return "".join(pieces) + text[done:] if pieces else text
 
 
 def with_parameters_replaced(sql: str, replacement: Callable[[str], str | None]) -> str:

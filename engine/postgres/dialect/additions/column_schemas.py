@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from ....executor.context import Context
 from ....lazy import regex
 from ....parser.dialect import Dialect
-from ....parser.edits import Edit, edited, text_at
+from ....parser.edits import blanked, text_at
 from ....parser.lexer import Kind, Lexeme, significant
 from ....parser.value_lists import find_value_list
 from ....types import fold
@@ -57,15 +57,15 @@ def without_column_schemas(context: Context, sql: str) -> str:
         and _is_always_in_schema(lexemes, names, schema, table)
         and table_named(context, (schema, table)) is not None
     }
-    edits = [
-        Edit(lexemes[at].start, lexemes[at + 2].start, " " * (lexemes[at + 2].start - lexemes[at].start))
+    schemas = [
+        (lexemes[at].start, lexemes[at + 2].start)
         for at in pairs
         if words[at + 3] == "."
         and words[at + 5] != "("
         and (names[at], names[at + 2]) in tables
         and (scopes[at], names[at], names[at + 2]) in sources
     ]
-    return edited(sql, edits) if edits else sql
+    return blanked(sql, schemas)
 
 
 def _scopes(words: list[str]) -> Iterator[int]:
