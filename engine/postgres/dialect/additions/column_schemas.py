@@ -34,7 +34,8 @@ def without_column_schemas(context: Context, sql: str) -> str:
     """Return a query or write without the schemas of its columns, or `sql` itself if none can go.
 
     A reference to an outer query stays, since a column of the inner one may have the table's name. So do all references
-    to a table whose name has another use. DuckDB's dialect names results after their text, except with `public`.
+    to a table whose name has another use, and those to an unknown column, which could otherwise find the field of a
+    struct with the table's name. DuckDB's dialect names results after their text, except with `public`.
     """
     if not _HAS_THREE_PARTS.search(sql) or find_value_list(sql, with_defaults=True):
         return sql
@@ -50,19 +51,21 @@ def without_column_schemas(context: Context, sql: str) -> str:
         for at in pairs
         if words[at - 1] in _BEFORE_TABLE and words[at + 3] in _AFTER_TABLE
     }
-    tables = {
-        (schema, table)
+    columns = {
+        (schema, table, fold(column))
         for schema, table in {source[1:] for source in sources}
         if (context.settings.dialect is Dialect.POSTGRESQL or schema == PUBLIC_SCHEMA)
         and _is_always_in_schema(lexemes, names, schema, table)
-        and table_named(context, (schema, table)) is not None
+        and (found := table_named(context, (schema, table))) is not None
+        for column in ("*", *(known.name for known in found.columns))
     }
     schemas = [
         (lexemes[at].start, lexemes[at + 2].start)
         for at in pairs
         if words[at + 3] == "."
+        and at + 4 < len(names)
         and words[at + 5] != "("
-        and (names[at], names[at + 2]) in tables
+        and (names[at], names[at + 2], names[at + 4] or words[at + 4]) in columns
         and (scopes[at], names[at], names[at + 2]) in sources
     ]
     return blanked(sql, schemas)

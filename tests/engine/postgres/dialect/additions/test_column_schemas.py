@@ -3,6 +3,7 @@
 import pytest
 
 from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
 from duckraft.engine.postgres.dialect.additions.column_schemas import without_column_schemas
 
 SETUP = (
@@ -45,6 +46,8 @@ def context():
         "SELECT public.t.v FROM public.t JOIN public.u AS t ON true",
         "SELECT public.t.v FROM public.t AS x",
         "SELECT public.t.v FROM t",
+        "SELECT public.t.missing FROM public.t",
+        "SELECT <public.>t.v FROM public.t WHERE public.t.",
         "SELECT extract(year FROM x.y), x.y.z FROM x",
         "SELECT pg_catalog.pg_class.oid FROM pg_catalog.pg_class",
         "CREATE VIEW w AS SELECT public.t.id FROM public.t",
@@ -67,6 +70,14 @@ def test_results_and_their_names_are_as_in_postgresql(session):
     update = "UPDATE public.t SET v = public.t.v + 1 WHERE public.t.tenant = 1 AND public.t.id = 1"
     assert session.execute(f"{update} RETURNING public.t.v").fetchall() == [(11,)]
     assert session.execute("SELECT app.t.v FROM app.t WHERE app.t.tenant = 1").fetchall() == [(30,)]
+
+
+@pytest.mark.sql
+def test_an_unknown_column_is_not_taken_for_the_field_of_a_struct(session):
+    create(session).execute("CREATE TABLE w (t STRUCT(field int))")
+    with pytest.raises(Error) as raised:
+        session.execute("SELECT public.t.field FROM public.t JOIN w ON true")
+    assert raised.value.sqlstate == "42703"
 
 
 @pytest.mark.sql
