@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
-from dataclasses import replace
 from functools import partial
 
 from ..admin.system_tables.protection import check_target
@@ -309,5 +308,5 @@ def _call_handler(
             # Buffer the result, which has at most file names, because the snapshot ends here.
             result.keep(_ALL_ROWS)
     if reading is not statement:
-        result.columns = tuple(replace(column, name=as_written(column.name)) for column in result.columns)
+        result.columns = as_written(result.columns)
     return result

@@ -29,6 +29,7 @@ from ...executor.remote.stale_plans import MovedPlanError, OutdatedPlanError
 from ...executor.used_tables import lock_used
 from ...gateway.results.result import Result
 from ...gateway.schema.user_types import inline_user_types
+from ...gateway.settings.setting_macros import as_written, rewrite_current_setting
 from ...parser.classify import StatementKind
 from ...parser.isolation import Isolation
 from ...parser.parameters import parameters_in
@@ -74,7 +75,10 @@ def run(context: Context, statement: Statement, parameters: Parameters, run_here
         result = run_here(context, statement, parameters)
         _maintain_groups(context, verb)
         return result
-    return _read(context, statement, parameters, run_here)
+    reading = statement.with_text(rewrite_current_setting(statement.text))
+    if (result := _read(context, reading, parameters, run_here)) is not None and reading is not statement:
+        result.columns = as_written(result.columns)
+    return result
 
 
 def _maintain_groups(context: Context, verb: str) -> None:

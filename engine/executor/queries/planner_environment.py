@@ -18,6 +18,7 @@ from ...errors import Error, QueryCanceledError
 from ...gateway.catalog_cache import per_catalog_version
 from ...gateway.connections.referenced_names import name_matcher, reachable_tables
 from ...gateway.gateway import Gateway
+from ...gateway.settings.setting_macros import READER
 from ...gateway.shards import stub_tables
 from ...gateway.shards.binding import view_name
 from ...gateway.shards.names import shard_of_database
@@ -40,6 +41,7 @@ _CLOCK_CALL = re.compile(rf'main\."?({"|".join(CLOCK_FUNCTIONS)})"?\(\)')
 _SESSION_DEPENDENT = (
     *("current_time", "current_timestamp", "localtime", "localtimestamp", "ago", "tomorrow", "yesterday"),
     *("current_user", "current_role", "current_catalog", "session_user", "user", "pg_postmaster_start_time"),
+    READER,
 )
 """DuckDB may replace these keywords, macros and date literals by their values when it binds a query."""
 

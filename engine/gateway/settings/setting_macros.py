@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from ...catalog.archive_settings import ArchiveSettings
 from ...parser.edits import Edit, edited
 from ...parser.lexer import Kind, Lexeme, significant
 from ...parser.setting_values import SettingType
 from ...settings import SESSION_SETTINGS, Setting
-from ...types import fold, quote_string
+from ...types import Column, fold, quote_string
 from .archive_settings import ARCHIVE_SETTINGS
 
 VARIABLE = "duckraft_settings"
@@ -73,9 +74,9 @@ def rewrite_current_setting(sql: str) -> str:
     return edited(sql, (Edit(call.start, call.end, READER) for call in calls))
 
 
-def as_written(name: str) -> str:
-    """Restore the user's spelling in a column name that `rewrite_current_setting` has changed."""
-    return name.replace(READER, "current_setting")
+def as_written(columns: Sequence[Column]) -> tuple[Column, ...]:
+    """Restore the user's spelling in the names of result columns that `rewrite_current_setting` has changed."""
+    return tuple(replace(column, name=column.name.replace(READER, "current_setting")) for column in columns)
 
 
 def _names_own_setting(name: Lexeme) -> bool:

@@ -10,6 +10,7 @@ from ....executor.context import Context
 from ....gateway.connections.referenced_names import reachable_tables
 from ....gateway.introspection.table_inspection import inspection_sql
 from ....gateway.schema.fixed_names import query_of_view
+from ....gateway.settings.setting_macros import READER, rewrite_current_setting
 from ....gateway.shards.binding import ROWS_PREFIX
 from ....parser.bodies import expanded_call, qualified, view_query
 from ....parser.classify import ROW_WRITES, StatementKind
@@ -168,10 +169,12 @@ def calls_sequence(sql: str) -> bool:
 
 
 def called_macro(context: Context, sql: str) -> str | None:
-    """Return the name of a user-defined macro that `sql` calls, or None.
+    """Return the name of a macro that `sql` calls and that only the coordinator can expand, or None.
 
-    Groups lack the macro, or have a built-in function of that name.
+    Groups lack a user's macro, or have a built-in function of that name. They also lack duckraft's own settings.
     """
+    if READER in rewrite_current_setting(sql):
+        return READER
     if not context.temporaries.has_macros and not context.gateway.has_macros:
         return None
     temporary = context.connections.transactions.definitions.temporary_texts

@@ -23,6 +23,11 @@ WAYS = {
     "macro": ([f"CREATE MACRO m() AS {READ}"], ["SELECT m()"]),
     "prepared": ([f"PREPARE p AS SELECT {READ}"], ["EXECUTE p"]),
     "update": ([], [f"UPDATE t SET v = {READ} WHERE k = 1", "SELECT v FROM t WHERE k = 1"]),
+    "filter": ([], [f"SELECT any_value({READ}) FROM t WHERE k = left({READ}, 1)::INT"]),
+    "view of a table": ([f"CREATE VIEW w AS SELECT max({READ} || v) FROM t"], ["FROM w"]),
+    "view of a row": ([f"CREATE VIEW w AS SELECT k, {READ} AS a FROM t"], ["SELECT a FROM w WHERE k = 1"]),
+    "new table": ([], [f"CREATE OR REPLACE TABLE u AS SELECT {READ} AS a FROM t WHERE k = 1", "FROM u"]),
+    "insert": ([], ["DELETE FROM t", f"INSERT INTO t VALUES (1, {READ})", "SELECT v FROM t"]),
     "upsert": (
         [],
         [
@@ -31,25 +36,22 @@ WAYS = {
         ],
     ),
 }
-LOCAL_ONLY = ("shard", "all shards", "update")
-"""Replication groups know `current_setting` only for the settings of DuckDB."""
 
 
-@pytest.mark.parametrize(
-    "way",
-    [
-        pytest.param(
-            way, marks=pytest.mark.sql("embedded", "server") if way in LOCAL_ONLY else pytest.mark.sql
-        )
-        for way in WAYS
-    ],
-)
+@pytest.mark.sql
+@pytest.mark.parametrize("way", WAYS)
 def test_sql_reads_the_current_value(session, way):
     setup, statements = WAYS[way]
     run(session, "CREATE TABLE t (k INT PRIMARY KEY, v TEXT) SHARD BY HASH (k)")
     run(session, "INSERT INTO t SELECT range, '' FROM range(10)", *setup)
     for value in ("1s", "2s", "3s", "4s"):
         assert run(session, f"SET lock_timeout = '{value}'", *statements) == [(value,)]
+
+
+@pytest.mark.sql
+def test_a_result_column_is_named_as_written(session):
+    run(session, "CREATE TABLE t (k INT) SHARD BY HASH (k)")
+    assert [column.name for column in session.execute(f"SELECT {READ} FROM t").columns] == [READ]
 
 
 def test_a_setting_that_no_sql_reads_costs_no_query(monkeypatch):
