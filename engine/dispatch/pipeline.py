@@ -13,7 +13,7 @@ from ..executor.uncommitted_ddl import wait_for_ddl
 from .authorization import apply_policies, authorize
 from .execution import execute, use_result_cache
 from .retries import retry
-from .rewrites import handle_dependents, intercept, rewrite
+from .rewrites import handle_dependents, inline_views, intercept, rewrite
 from .routing import distribute, route
 from .sequences import reserve_sequences
 from .transaction_scope import join_transaction
@@ -30,6 +30,7 @@ STAGES = (
     authorize,
     apply_policies,
     reserve_sequences,
+    inline_views,
     rewrite,
     use_result_cache,
     distribute,

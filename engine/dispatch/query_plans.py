@@ -1,7 +1,8 @@
 """Builds the cached plan of a query that one shard or one group answers, such as a tenant's dashboard.
 
-The plan has the checked privileges, the rewrite for policies, the route and the class for admission control. A run only
-selects the shard, waits for its slot, and starts DuckDB. It is left to the pipeline if an incremental view is cheaper.
+The plan has the checked privileges, the rewrites for policies and views, the route and the class for admission control.
+A run only selects the shard, waits for its slot, and starts DuckDB. It is left to the pipeline if an incremental view
+is cheaper.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from ..executor.context import Context, parsed_statement
 from ..executor.handles import CachedPlan, Handle, Stamp
 from ..executor.queries.plan_cache import ROUTE
 from ..executor.queries.routed_queries import may_route, run_on_route
+from ..executor.queries.view_inlining import INLINING, Inlining
 from ..executor.settings.security_settings import ROW_SECURITY
 from ..executor.uncommitted_ddl import used_names
 from ..gateway.results.result import Result
@@ -53,6 +55,7 @@ class _Rewrites:
     """`_Rewrites` stand for the stages that may change a query's text. `may_use_views` if its tables have any."""
 
     secured: _Secured | None
+    inlining: Inlining | None
     may_use_views: bool
 
     def bind(self, context: Context, handle: Handle, parameters: Sequence[Any]) -> Task[_Bound | None]:
@@ -65,6 +68,9 @@ class _Rewrites:
             sql, literals = secured.sql, secured.literals
             values += secured.rewrite.session_values(security)
             context.execution.has_policies = True
+        if self.inlining is not None:
+            sql = self.inlining.applied_to(sql)
+            _, literals = fingerprint(sql) or ("", ())
         if self.may_use_views:
             # Imported lazily: few databases have such views.
             from ..views.substitution import Substitution, may_match
@@ -77,7 +83,7 @@ class _Rewrites:
 
     def positions(self) -> AbstractContextManager[object]:
         """Return a context that removes the position from an error if it is not one in the client's text."""
-        return nullcontext() if self.secured is None else at_position(None)
+        return nullcontext() if self.secured is None and self.inlining is None else at_position(None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,6 +158,10 @@ def query_plan(
             return None
         statement = rewrite.numbered
     sql = without_terminator(statement.written)
+    secured = None if rewrite is None else _Secured(rewrite, sql, (fingerprint(sql) or ("", ()))[1])
+    inlining, _ = INLINING.find(gateway, statement.text) or (None, ())
+    if inlining is not None:
+        statement = Statement(sql := inlining.applied_to(sql))
     if sql.strip() != without_terminator(
         context.execution.routed_sql
     ).strip() or gateway.sequences.may_advance(sql):
@@ -159,8 +169,7 @@ def query_plan(
     views = [key for key, options in stamp.catalog.options.items() if options.is_incremental]
     if views and used_names(context, statement, {name for _, name in views}):
         return None
-    secured = None if rewrite is None else _Secured(rewrite, sql, (fingerprint(sql) or ("", ()))[1])
-    rewrites = _Rewrites(secured, bool(views) and _may_aggregate(sql))
+    rewrites = _Rewrites(secured, inlining, bool(views) and _may_aggregate(sql))
     fixed = {} if rewrite is None else dict(enumerate(handle.literals))  # The rewrite has them in its text.
     plan = CachedPlan(stamp, parameter_count=len(parameters), fixed=fixed, is_query=True)
     if not context.execution.shards:

@@ -8,12 +8,15 @@ from __future__ import annotations
 import json
 from functools import partial
 
+from ..adapter.composed_sql import at_position
 from ..catalog.rows_version import running_ddl
 from ..ddl.source_dependencies import check_keeps_sources
 from ..executor import derived_tables
 from ..executor.context import Context, Handler
 from ..executor.queries import fragments
 from ..executor.settings import paths
+from ..gateway.catalog_cache import per_catalog_version
+from ..gateway.gateway import Gateway
 from ..gateway.lock_waits import report_waits
 from ..gateway.results.result import Result
 from ..node_requests import HasWaiters
@@ -23,9 +26,11 @@ from ..parser.like_clauses import like_clauses
 from ..parser.locks import may_lock_rows
 from ..parser.policies import VIEW_OPTIONS
 from ..parser.statement import Statement
-from ..types import Column, Parameters
+from ..types import Column, Parameters, fold
 from . import dependencies
 from .handlers import HANDLERS
+
+_MAY_BE_INLINED = frozenset({"SELECT", "WITH", "FROM", "EXPLAIN"})
 
 
 def intercept(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -82,6 +87,24 @@ def handle_dependents(
     if context.settings.search_path is not None and statement.kind is StatementKind.DROP:
         paths.leave_dropped_schema(context, statement)
     return result
+
+
+def inline_views(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run a statement, with the views of a query inlined if one shard can then answer it."""
+    names = _view_names(context.gateway) if statement.verb in _MAY_BE_INLINED else ()
+    if names and any(map(fold(statement.written).__contains__, names)):
+        from ..executor.queries.view_inlining import with_views_inlined
+
+        if (inlined := with_views_inlined(context, statement, parameters)) is not None:
+            with at_position(None):
+                return proceed(context, inlined, parameters)
+    return proceed(context, statement, parameters)
+
+
+@per_catalog_version
+def _view_names(gateway: Gateway) -> frozenset[str]:
+    """Return the lowercase names of a database's views."""
+    return frozenset(known.key[2] for known in gateway.catalog.definitions if known.kind == "VIEW")
 
 
 def rewrite(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:

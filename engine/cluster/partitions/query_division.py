@@ -8,30 +8,25 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import ExitStack, closing
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ... import interruption
 from ...catalog.distributed import groups_for, planner_catalog
-from ...catalog.objects import Table, TableState
 from ...dml import temporary
 from ...errors import Error, Notice, ProgrammingError
 from ...executor.context import Context
 from ...executor.privileges import permission
+from ...executor.queries.view_inlining import Views
 from ...gateway.results.query_start import always
 from ...gateway.results.result import Result
-from ...gateway.schema.fixed_names import query_of_view
 from ...gateway.schema.user_types import inline_user_types
 from ...gateway.services.access_control import EMBEDDED
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
-from ...parser.fingerprint import number_parameters
 from ...parser.statement import Statement
-from ...planner.analysis import analyse
 from ...planner.shardwise import shardwise
 from ...row_security.enforcement import apply_policies
-from ...sharding import SpreadStrategy
-from ...types import Column, Parameters, quote_identifier
+from ...types import Column, Parameters
 from ..distributed.connections.metadata_group import is_participant
 from ..distributed.names.named_tables import distributed_tables_of
 from . import registry
@@ -46,8 +41,6 @@ if TYPE_CHECKING:
     from ...catalog.model import Catalog
     from ...catalog.objects import DistributedTable
 
-
-_MAX_VIEW_DEPTH = 32
 
 COLUMNS = (
     Column("name", "VARCHAR"),
@@ -254,24 +247,9 @@ def _run(context: Context, sql: str, parameters: Parameters) -> Result:
 def _inline_all_views(context: Context, query: Statement) -> Statement:
     """Return a query with all permanent views inlined."""
     catalog = context.gateway.catalog
-    views = {
-        definition.key[1:]: definition
+    views = (
+        definition
         for definition in catalog.definitions
         if definition.kind == "VIEW" and definition.key[2] not in context.temporaries.names
-    }
-    tables = {
-        key: Table(view.schema, view.name, (), (), SpreadStrategy(1), (0,), TableState.READY, 0)
-        for key, view in views.items()
-    }
-    for _ in range(_MAX_VIEW_DEPTH if views else 0):
-        text = number_parameters(query.text)
-        analysis = analyse(text, replace(catalog, tables=tables, grouped={}))
-        if analysis is None or not analysis.refs:
-            break
-        for ref in sorted(analysis.refs, key=lambda ref: -ref.start):
-            alias = "" if ref.has_alias else f" AS {quote_identifier(ref.table.name)}"
-            text = (
-                f"{text[: ref.start]}({query_of_view(catalog, views[ref.table.key])}){alias}{text[ref.end :]}"
-            )
-        query = query.with_text(text)
-    return query
+    )
+    return query.with_text(Views(catalog, views).inlined(query.text))
