@@ -11,11 +11,15 @@ from typing import TYPE_CHECKING
 
 from ...gateway.catalog_cache import ShapePart, per_catalog_version
 from ...gateway.gateway import Gateway
+from ...gateway.settings.setting_macros import READER
+from ...lazy import regex
 from ...parser.fingerprint import fingerprint
 
 if TYPE_CHECKING:
     from ...planner.cache import PlanCache
     from ...planner.planner import RoutedShape
+
+_READS_SETTING = regex(rf"(?i)current_setting|{READER}")
 
 ROUTE = ShapePart["RoutedShape"]()
 GROUP_ROUTE = ShapePart["RoutedShape"]()
@@ -31,7 +35,12 @@ def shared_plans(_gateway: Gateway) -> PlanCache:
 
 
 def keep_route(gateway: Gateway, part: ShapePart[RoutedShape], sql: str, route: RoutedShape) -> None:
-    """Cache a query's route for all that differ only in their literals, unless one of its constants is ambiguous."""
+    """Cache a query's route for all that differ only in their literals, unless one of its constants is ambiguous.
+
+    A query that reads a setting gets none: the literal decides whether it needs a rewrite, and the gateway's macro.
+    """
+    if _READS_SETTING.search(sql):
+        return
     _, literals = fingerprint(sql) or (sql, ())
     if (placed := _by_slot(route, literals)) is not None:
         part.keep(gateway, sql, placed, route.catalog_version)

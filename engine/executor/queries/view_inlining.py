@@ -1,8 +1,9 @@
 """Replaces the names of views by their queries, so that a tenant's query of a view is routed like one of its table.
 
 Views exist only at the gateway, and the planner does not look into them. A query is inlined only if a condition on the
-shard key then limits it to one shard or group, and if both texts bind to the same columns. Any other query, and any
-that has an error, runs as it is written. Privileges and policies were applied to the user's own text before.
+shard key then limits it to one shard or group, and if both texts bind to the same columns. That is decided once
+for each shape, so an error that depends on a literal or a row has no position. Privileges and policies were applied to
+the user's own text before.
 """
 
 from __future__ import annotations

@@ -26,6 +26,14 @@ WAYS = {
     "filter": ([], [f"SELECT any_value({READ}) FROM t WHERE k = left({READ}, 1)::INT"]),
     "view of a table": ([f"CREATE VIEW w AS SELECT max({READ} || v) FROM t"], ["FROM w"]),
     "view of a row": ([f"CREATE VIEW w AS SELECT k, {READ} AS a FROM t"], ["SELECT a FROM w WHERE k = 1"]),
+    "view of a tenant": (
+        [f"CREATE VIEW w AS SELECT k, {READ} AS a FROM t"],
+        ["SELECT max(a) FROM w WHERE k = 1"],
+    ),
+    "after another of its shape": (
+        3 * ["SELECT max(current_setting('TimeZone')) FROM t WHERE k = 1"],
+        [f"SELECT max({READ}) FROM t WHERE k = 1"],
+    ),
     "new table": ([], [f"CREATE OR REPLACE TABLE u AS SELECT {READ} AS a FROM t WHERE k = 1", "FROM u"]),
     "insert": ([], ["DELETE FROM t", f"INSERT INTO t VALUES (1, {READ})", "SELECT v FROM t"]),
     "upsert": (
