@@ -34,11 +34,16 @@ from .syntax import may_change_columns
 from .tables import BatchTable, describe
 
 _CAPACITY = 256
+_CHANGED = "DDL has changed the table"
 _SESSION_VALUE = regex(rf"(?i)getvariable|current_setting|{READER}")
 
 
 class BatchPlans:
-    """This thread-safe cache has the plans of one catalog version. A string is the reason why there is no plan."""
+    """This thread-safe cache has the plans of one catalog version. A string is the reason why there is no plan.
+
+    It refuses a table that DDL has changed since the caller resolved it. A batch writes whole rows, so an outdated
+    description would make all later ones drop a new column, or ignore a new key.
+    """
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -59,6 +64,8 @@ class BatchPlans:
         rows: pa.RecordBatch | None,
     ) -> BatchPlan:
         """Return the plan of a write to a table, given any uploaded rows. Raises UnsupportedError or errors.Error."""
+        if not self._is_current(table):
+            raise UnsupportedError(_CHANGED)
         guard = context.connections.row_guards.get(table.key)
         columns = None if rows is None else (*rows.schema.names, *rows.schema.types)
         name = statement.text, columns, guard and repr(guard)
@@ -81,6 +88,8 @@ class BatchPlans:
 
     def _table(self, table: Table) -> BatchTable | str:
         """Return the cached description of a table, or why it has none."""
+        if not self._is_current(table):
+            return _CHANGED
         if table.key not in self._tables:
             try:
                 self._tables[table.key] = describe(self._gateway, table)
@@ -89,6 +98,11 @@ class BatchPlans:
             except ProgrammingError as error:  # DDL may be changing the table.
                 return error.message
         return self._tables[table.key]
+
+    def _is_current(self, table: Table) -> bool:
+        """Return whether a table is as the catalog has it now."""
+        current = self._gateway.placed.tables.get(table.key)
+        return current is not None and current.version == table.version
 
 
 @per_catalog_version

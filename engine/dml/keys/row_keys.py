@@ -33,15 +33,15 @@ class RowKeys:
 
 
 @per_catalog_version
-def _known(_gateway: Gateway) -> dict[tuple[str, str], RowKeys]:
-    """Return the cache of each table's `RowKeys`."""
+def _known(_gateway: Gateway) -> dict[tuple[tuple[str, str], int], RowKeys]:
+    """Return the cache of `RowKeys` by table and version, since a caller may have resolved its table before DDL."""
     return {}
 
 
 def row_keys(gateway: Gateway, table: Table) -> RowKeys:
     """Return the keys by which the rows of a table are locked. Raises errors.Error."""
-    known = _known(gateway)
-    if table.key not in known:
+    known, version = _known(gateway), (table.key, table.version)
+    if version not in known:
         own, spanning = (
             sorted(keys, key=lambda key: key.kind is not KeyKind.PRIMARY)
             for keys in (keys_on_shards(gateway, table), table.global_keys)
@@ -51,8 +51,8 @@ def row_keys(gateway: Gateway, table: Table) -> RowKeys:
             [*dict.fromkeys((*table.shard_key, *key.columns))] for key in spanning if key.identifies_rows
         ]
         locked = local or tuple(key_of(gateway, table, columns) for columns in prefixed[:1])
-        known[table.key] = RowKeys(shard_key_of(table), local, locked)
-    return known[table.key]
+        known[version] = RowKeys(shard_key_of(table), local, locked)
+    return known[version]
 
 
 def has_lockable_values(key: Key) -> bool:

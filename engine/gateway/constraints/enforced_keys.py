@@ -275,8 +275,8 @@ _NONE = TableKeys()
 
 
 @while_unchanged(lambda gateway: gateway.placed.tables)
-def _known_keys(_gateway: Gateway) -> dict[tuple[str, str], TableKeys]:
-    """Return the cache of each table's `TableKeys`."""
+def _known_keys(_gateway: Gateway) -> dict[tuple[tuple[str, str], int], TableKeys]:
+    """Return the cache of `TableKeys` by table and version, since a caller may have resolved its table before DDL."""
     return {}
 
 
@@ -286,7 +286,7 @@ def enforced_keys(gateway: Gateway, table: Table) -> TableKeys:
     Raises errors.Error if DuckDB cannot provide the types.
     """
     known, catalog = _known_keys(gateway), gateway.placed
-    found = known.get(table.key)
+    found = known.get(version := (table.key, table.version))
     if found is None:
         table = (
             catalog.tables.get(table.key, table) if table.is_distributed else table
@@ -302,7 +302,7 @@ def enforced_keys(gateway: Gateway, table: Table) -> TableKeys:
             for key in child.foreign_keys
             if key.parent_key == table.key
         )
-        found = known.setdefault(table.key, TableKeys(uniques, parents, children) or _NONE)
+        found = known.setdefault(version, TableKeys(uniques, parents, children) or _NONE)
     return found
 
 

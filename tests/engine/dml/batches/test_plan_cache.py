@@ -2,6 +2,8 @@
 
 import pytest
 
+from duckraft.engine.database import Database
+from duckraft.engine.dml import batch_routing
 from duckraft.engine.dml.batches import plan_cache
 from tests.engine.cluster.distributed.both import opened
 from tests.engine.gateway.support import error_of, rows
@@ -109,3 +111,39 @@ def test_a_batch_that_stores_the_time_is_planned_once_and_has_one_time(both, pla
     assert both.session.execute(sql, parameters).rowcount == 200
     found = "SELECT count(DISTINCT at_), min(epoch_us(at_)) >= ?, sum(amount) FROM t"
     assert (planned, rows(both.session, found, [before])) == ([], [(1, True, 1400)])
+
+
+@pytest.fixture
+def overtaken(monkeypatch):
+    """Return a function that runs a batch, and commits DDL after it has resolved its table. It returns the session."""
+
+    def run(ddl):
+        waiting, is_one_off = [ddl], batch_routing._is_one_off
+
+        def after_ddl(*given):
+            while waiting:
+                database.session().execute(waiting.pop())
+            return is_one_off(*given)
+
+        monkeypatch.setattr(batch_routing, "_is_one_off", after_ddl)
+        session.execute(listing("upsert", range(10)))
+        return session
+
+    with Database.open(shards=2, threads=1) as database, database.session() as session:
+        session.execute(f"CREATE TABLE t {_COLUMNS} SHARD BY HASH (tenant)")
+        yield run
+
+
+def test_a_batch_that_ddl_overtakes_does_not_make_later_ones_drop_a_new_column(overtaken):
+    session = overtaken("ALTER TABLE t ADD COLUMN extra INTEGER")
+    session.execute("UPDATE t SET extra = 7")
+    session.execute(listing("upsert", range(10)))
+    assert rows(session, "SELECT count(*), sum(extra) FROM t") == [(10, 70)]
+
+
+@pytest.mark.parametrize("columns", ["id", "tenant, amount"])
+def test_a_batch_that_ddl_overtakes_does_not_make_later_ones_ignore_a_new_key(overtaken, columns):
+    session = overtaken(f"CREATE UNIQUE INDEX new ON t ({columns})")
+    repeated = "INSERT INTO t (tenant, id, amount) VALUES (1, 100, 1), (3, 2, 50)"
+    assert error_of(session, repeated).sqlstate == "23505"
+    assert rows(session, "SELECT count(*) FROM t") == [(10,)]
