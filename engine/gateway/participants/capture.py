@@ -35,16 +35,17 @@ _OVERLAPPED_BYTES = 256 << 10
 
 
 @while_unchanged(lambda gateway: gateway.catalog)
-def _known_captures(_gateway: Gateway) -> dict[tuple[str, str], Capture | None]:
-    """Return the cache of each table's `Capture`."""
+def _known_captures(_gateway: Gateway) -> dict[tuple[tuple[str, str], int], Capture | None]:
+    """Return the cache of `Capture` by table and version, since a caller may have resolved its table before DDL."""
     return {}
 
 
 def cached_capture(gateway: Gateway, table: Table) -> Capture | None:
     """Return how a table's changes are captured for subscribers and incremental views, or None if they are not."""
-    if table.key not in (known := _known_captures(gateway)):
-        known[table.key] = capture_of(gateway.catalog, table)
-    return known[table.key]
+    known, version = _known_captures(gateway), (table.key, table.version)
+    if version not in known:
+        known[version] = capture_of(gateway.catalog, table)
+    return known[version]
 
 
 class ShardCapture:
