@@ -12,6 +12,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import psutil
+
 from tests.faults.cluster.deployments import processes
 from tests.faults.cluster.processes import Cluster
 
@@ -21,6 +23,17 @@ def timed(function: Callable, *arguments) -> float:
     began_s = time.perf_counter()
     function(*arguments)
     return time.perf_counter() - began_s
+
+
+@contextmanager
+def watching_processors(record: Callable[[str, float, str], None]) -> Iterator[None]:
+    """Record how much of the processors' time was idle during the block, and how much a hypervisor gave to others."""
+    before = psutil.cpu_times()._asdict()
+    yield
+    spent_s = {kind: after_s - before[kind] for kind, after_s in psutil.cpu_times()._asdict().items()}
+    for kind, detail in (("idle", "idle time"), ("steal", "steal time")):
+        if kind in spent_s and (total_s := sum(spent_s.values())):
+            record(detail, 100 * spent_s[kind] / total_s, "% of the processors")
 
 
 def percentile(values: Sequence[float], percent: int) -> float:

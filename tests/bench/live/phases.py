@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 
-from tests.bench.harness.meters import Loop, running
+from tests.bench.harness.meters import Loop, running, watching_processors
 
 from .orders import INSERT, NEW_ROWS
 from .panels import COUNT, MIXES
@@ -48,8 +48,9 @@ def measure(bench, contestant, database, orders, script, schedule, reader) -> in
     """Run the phases on a loaded table, check its row count, and return the number of inserted rows."""
 
     def run(phase, seconds):
-        latencies_s, took_s = read(clients, MIXES[phase.partition(".")[2]].draw, seconds)
-        record_calls(recorder(bench, contestant, phase), latencies_s, took_s)
+        with watching_processors(record := recorder(bench, contestant, phase)):
+            latencies_s, took_s = read(clients, MIXES[phase.partition(".")[2]].draw, seconds)
+            record_calls(record, latencies_s, took_s)
         return took_s
 
     with ExitStack() as stack:
