@@ -149,13 +149,13 @@ def _catalog_to_route_by(context: Context, sql: str) -> Catalog:
 
 @per_catalog_version
 def _ordinary_views(gateway: Gateway) -> Views:
-    """Return the views whose query means the same outside them, and that are neither materialized nor SECURE."""
+    """Return the views whose query means the same outside them, and that are not materialized."""
     catalog = gateway.catalog
     defined = {definition.key[2] for definition in catalog.definitions if definition.kind != "VIEW"}
 
     def is_ordinary(view: Definition) -> bool:
         # A view finds macros and types in its own schema first.
-        return "SECURE" not in Statement(view.sql).keywords and not any(
+        return not any(
             name.sort is ReferenceKind.SEQUENCE
             or (name.sort is not ReferenceKind.RELATION and fold(name.name[-1]) in defined)
             for name in references_in(view.sql).names

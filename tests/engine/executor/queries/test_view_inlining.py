@@ -110,7 +110,8 @@ def test_a_view_reads_with_the_privileges_of_its_owner_and_the_values_of_the_ses
 def test_a_secure_view_is_not_inlined():
     with Database.open(shards=2, threads=1) as database, database.session() as session:
         create(session)
-        run(session, "CREATE SECURE VIEW guarded AS FROM t WHERE v > 1")
+        run(session, "CREATE VIEW plain AS FROM t", "CREATE SECURE VIEW guarded AS FROM t")
+        assert is_routed(session, "FROM plain WHERE tenant = 1")
         assert not is_routed(session, "FROM guarded WHERE tenant = 1")
 
 
