@@ -23,7 +23,7 @@ DATA_VERBS = words(
 SENSITIVE_VERBS = SETTING | WITH_PATH | DDL_VERBS | {"COPY"}
 """These verbs start statements that may contain secrets."""
 
-MODIFIERS = words("OR REPLACE TEMP TEMPORARY PERSISTENT LOCAL UNIQUE RECURSIVE IF NOT EXISTS")
+MODIFIERS = words("OR REPLACE TEMP TEMPORARY PERSISTENT LOCAL UNIQUE SECURE RECURSIVE IF NOT EXISTS")
 """These words may appear between CREATE and a name, in addition to the object type."""
 DATA_OBJECTS = frozenset(
     {"TABLE", "VIEW", "INDEX", "SEQUENCE", "MACRO", "FUNCTION", "TYPE", "SCHEMA", "TRIGGER"}

@@ -29,6 +29,7 @@ from ..parser.policies import (
     PolicyStatement,
     SecuritySwitch,
     extract_view_options,
+    without_secure,
 )
 from ..parser.references import ReferenceKind
 from ..parser.session_functions import SessionValue, with_session_values
@@ -86,14 +87,24 @@ def _in_duckdb(context: Context, table: Object, condition: str) -> str:
 
 
 def create_view_with_options(context: Context, statement: Statement) -> Result | None:
-    """Run a CREATE VIEW … WITH (…), or return None if it has no options."""
-    if (found := extract_view_options(statement.text)) is None:
+    """Run a CREATE VIEW … WITH (…), or return None if it has no options.
+
+    DuckDB's SECURE means `security_barrier`, except for the views that only DuckDB keeps.
+    """
+    gateway, name = context.gateway, statement.name
+    is_in_catalog = not (statement.is_temporary or gateway.is_elsewhere(name))
+    if is_in_catalog and (sql := without_secure(statement.text)) is not None:
+        options = "(security_barrier)"
+    elif (found := extract_view_options(statement.text)) is not None:
+        sql, options = found
+    else:
         return None
-    (sql, options), name = found, ".".join(map(quote_identifier, statement.name))
+    relation = (RELATION, *map(fold, gateway.schema_and_name(name)))
+    is_skipped = statement.if_exists and relation in gateway.catalog.objects()
     with atomic_block(context):
         result = context.run(sql)
-        if not statement.is_temporary:  # A temporary view always runs as the current role.
-            context.run(f"ALTER VIEW {name} SET {options}").close()
+        if not (statement.is_temporary or is_skipped):  # A temporary view always runs as the current role.
+            context.run(f"ALTER VIEW {'.'.join(map(quote_identifier, name))} SET {options}").close()
     return result
 
 

@@ -62,7 +62,9 @@ def handle_dependents(
     if statement.verb not in ("CREATE", "ALTER", "DROP"):
         return proceed(context, statement, parameters)
     is_view = statement.verb == "CREATE" and statement.object_kind == "VIEW"
-    if statement.object_kind == "POLICY" or (is_view and not statement.keywords.isdisjoint(VIEW_OPTIONS)):
+    if statement.object_kind == "POLICY" or (
+        is_view and not statement.keywords.isdisjoint({*VIEW_OPTIONS, "SECURE"})
+    ):
         from ..ddl import policies
 
         if is_view and (created := policies.create_view_with_options(context, statement)) is not None:

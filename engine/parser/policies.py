@@ -127,6 +127,14 @@ def extract_view_options(text: str) -> tuple[str, str] | None:
     return blanked(text, [(keyword.start, end)]), text[keyword.end : end]
 
 
+def without_secure(text: str) -> str | None:
+    """Return a CREATE SECURE VIEW as a CREATE VIEW, or None for any other CREATE VIEW."""
+    reader = Reader(text)
+    modifiers = reader.lexemes[: reader.find(0, "VIEW") or 0]
+    spans = [(lexeme.start, lexeme.end) for lexeme in modifiers if lexeme.upper == "SECURE"]
+    return blanked(text, spans[:1]) if spans else None
+
+
 def _view_options(words: Words) -> dict[str, bool]:
     """Consume `(option [= value], …)` and return the values by field. An omitted value is true."""
     fields: dict[str, bool] = {}

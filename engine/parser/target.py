@@ -17,6 +17,8 @@ _BEFORE_KIND = frozenset(
         "PERSISTENT",
         "UNIQUE",
         "UNLOGGED",
+        "SECURE",
+        "RECURSIVE",
         "ON",
         "INCREMENTAL",
         "MATERIALIZED",

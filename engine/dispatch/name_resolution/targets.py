@@ -90,7 +90,6 @@ def _ddl_head(lexemes: list[Lexeme], words: list[str]) -> Head:
         return Head(len(words))  # The DDL is about a role, an alert or a secret.
     if "MATERIALIZED" in words[1:at] and words[1] != "INCREMENTAL":
         kind = "TABLE"  # Unlike a view's query, its query does not search its own schema first.
-    at += words[at - 1] == "RECURSIVE"
     if kind == "TRIGGER" or (kind == "INDEX" and words[0] == "CREATE"):
         at = words.index("ON", at) + 1 if "ON" in words[at:] else len(words)
         used, rest = _name_list(lexemes, at + (words[at : at + 1] == ["ONLY"]), ReferenceKind.RELATION)

@@ -67,6 +67,40 @@ def test_policies_survive_a_restart_in_a_format_that_earlier_releases_reject(tmp
         assert database.catalog.access == access
 
 
+@pytest.mark.parametrize("dialect", ["duckdb", "postgresql"])
+@pytest.mark.parametrize(
+    "head",
+    [
+        "SECURE VIEW v",
+        "OR REPLACE SECURE VIEW v WITH (security_invoker = off)",
+        "SECURE RECURSIVE VIEW v (id)",
+    ],
+)
+def test_a_secure_view_has_a_barrier(session, head, dialect):
+    run(session, *SETUP[:3], f"SET dialect = '{dialect}'", f"CREATE {head} AS SELECT id FROM t WHERE id < 3")
+    run(session, "RESET dialect", "GRANT SELECT ON v TO app", "SET ROLE app")
+    assert run(session, "FROM v ORDER BY id") == [(1,), (2,)]
+    assert "OFFSET 0" in str(run(session, "EXPLAIN FROM v"))
+
+
+def test_a_secure_view_survives_a_restart(tmp_path):
+    with Database.open(tmp_path, shards=1) as database, database.session() as session:
+        run(session, "CREATE SECURE VIEW v AS SELECT 1", "CREATE TEMP SECURE VIEW gone AS SELECT 2")
+        assert run(session, "FROM v, gone") == [(1, 2)]
+    with Database.open(tmp_path) as database, database.session() as session:
+        assert run(session, "FROM v") == [(1,)]
+        assert database.catalog.access.has_barriers
+        assert error_of(session, "FROM gone").sqlstate == "42P01"
+
+
+@pytest.mark.parametrize(
+    "head", ["SECURE VIEW IF NOT EXISTS v", "VIEW IF NOT EXISTS v WITH (security_barrier)"]
+)
+def test_if_not_exists_leaves_the_options_of_a_view_alone(session, head):
+    run(session, *SETUP[:3], "CREATE VIEW v AS FROM t", f"CREATE {head} AS SELECT 1")
+    assert "OFFSET 0" not in str(run(session, "GRANT SELECT ON v TO app", "SET ROLE app", "EXPLAIN FROM v"))
+
+
 @pytest.mark.internals
 def test_policies_need_all_nodes_to_be_upgraded(database, session, monkeypatch):
     run(session, *SETUP[:4])

@@ -107,14 +107,6 @@ def test_a_view_reads_with_the_privileges_of_its_owner_and_the_values_of_the_ses
     assert error_of(session, "FROM hidden WHERE tenant = 2").sqlstate == "42501"
 
 
-def test_a_secure_view_is_not_inlined():
-    with Database.open(shards=2, threads=1) as database, database.session() as session:
-        create(session)
-        run(session, "CREATE VIEW plain AS FROM t", "CREATE SECURE VIEW guarded AS FROM t")
-        assert is_routed(session, "FROM plain WHERE tenant = 1")
-        assert not is_routed(session, "FROM guarded WHERE tenant = 1")
-
-
 def test_a_repeated_query_has_a_cached_plan():
     with Database.open(shards=2, threads=1) as database, database.session() as session:
         create(session)
