@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from ..adapter import duck
 from ..adapter.composed_sql import at_position, shown_as
 from ..catalog.objects import Table
-from ..gateway.catalog_cache import per_catalog_version
+from ..gateway.catalog_cache import per_catalog_version, per_table
 from ..gateway.connections import SessionConnections
 from ..gateway.gateway import Gateway
 from ..gateway.schema.columns import described_columns, stand_in
@@ -29,12 +29,7 @@ def checks_proposed_rows(
     """Return whether an INSERT may skip or merge a row that the session wants rejected. Raises errors.Error."""
     if not connections.has_strict_upserts or parts is None or not parts.handles_conflicts:
         return False
-    known = _constrained_tables(gateway)
-    if (is_constrained := known.get((table.key, table.version))) is None:
-        with gateway.internal_connection() as connection:
-            is_constrained = bool(_required(connection, table) or _checks(connection, table))
-        known[table.key, table.version] = is_constrained
-    return is_constrained
+    return _is_constrained(gateway, table)
 
 
 def check_proposed_rows(gateway: Gateway, connection: duck.Connection, table: Table, rows: str) -> None:
@@ -54,10 +49,11 @@ def check_proposed_rows(gateway: Gateway, connection: duck.Connection, table: Ta
         duck.execute(connection, f"INSERT INTO temp.{_CHECKED} SELECT {names} FROM {rows}")
 
 
-@per_catalog_version
-def _constrained_tables(_gateway: Gateway) -> dict[tuple[tuple[str, str], int], bool]:
-    """Return the cache of whether a version of a table has a constraint that a conflicting row can violate."""
-    return {}
+@per_table(per_catalog_version)
+def _is_constrained(gateway: Gateway, table: Table) -> bool:
+    """Return whether a table has a constraint that a conflicting row can violate."""
+    with gateway.internal_connection() as connection:
+        return bool(_required(connection, table) or _checks(connection, table))
 
 
 def _required(connection: duck.Connection, table: Table) -> set[str]:

@@ -14,6 +14,7 @@ from functools import wraps
 from typing import Any
 
 from ..cache import BoundedCache
+from ..catalog.objects import Table
 from ..parser.fingerprint import fingerprint
 from ..parser.text_cache import MAX_CACHED_LENGTH
 from .gateway import Gateway
@@ -51,6 +52,28 @@ def while_unchanged[T](
             if known is None or known[0] is not current:
                 known = gateway.derived[compute] = current, compute(gateway)
             return known[1]
+
+        return memoized
+
+    return decorate
+
+
+def per_table[T](
+    memoize: Callable[[Callable[[Gateway], Any]], Callable[[Gateway], Any]],
+) -> Callable[[Callable[[Gateway, Table], T]], Callable[[Gateway, Table], T]]:
+    """Memoize a function of a table for as long as `memoize`, one of the two above, keeps a value.
+
+    A caller may have resolved its table before DDL. The versions of a table are therefore kept apart, or all later
+    callers would get what was derived from the old one.
+    """
+
+    def decorate(compute: Callable[[Gateway, Table], T]) -> Callable[[Gateway, Table], T]:
+        cache: Callable[[Gateway], dict[tuple[tuple[str, str], int], T]] = memoize(lambda _gateway: {})
+
+        @wraps(compute)
+        def memoized(gateway: Gateway, table: Table) -> T:
+            known, version = cache(gateway), (table.key, table.version)
+            return known[version] if version in known else known.setdefault(version, compute(gateway, table))
 
         return memoized
 

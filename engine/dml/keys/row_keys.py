@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ...catalog.objects import KeyKind, Table
-from ...gateway.catalog_cache import per_catalog_version
+from ...gateway.catalog_cache import per_catalog_version, per_table
 from ...gateway.constraints.enforced_keys import Key, bind_unique_key, key_of, shard_key_of
 from ...gateway.gateway import Gateway
 from ...gateway.participants.row_locks import is_lockable
@@ -32,27 +32,17 @@ class RowKeys:
         return any(len(key.columns) == len(self.shard_key.columns) for key in self.local)
 
 
-@per_catalog_version
-def _known(_gateway: Gateway) -> dict[tuple[tuple[str, str], int], RowKeys]:
-    """Return the cache of `RowKeys` by table and version, since a caller may have resolved its table before DDL."""
-    return {}
-
-
+@per_table(per_catalog_version)
 def row_keys(gateway: Gateway, table: Table) -> RowKeys:
     """Return the keys by which the rows of a table are locked. Raises errors.Error."""
-    known, version = _known(gateway), (table.key, table.version)
-    if version not in known:
-        own, spanning = (
-            sorted(keys, key=lambda key: key.kind is not KeyKind.PRIMARY)
-            for keys in (keys_on_shards(gateway, table), table.global_keys)
-        )
-        local = tuple(bind_unique_key(gateway, table, key).key for key in own)
-        prefixed = [
-            [*dict.fromkeys((*table.shard_key, *key.columns))] for key in spanning if key.identifies_rows
-        ]
-        locked = local or tuple(key_of(gateway, table, columns) for columns in prefixed[:1])
-        known[version] = RowKeys(shard_key_of(table), local, locked)
-    return known[version]
+    own, spanning = (
+        sorted(keys, key=lambda key: key.kind is not KeyKind.PRIMARY)
+        for keys in (keys_on_shards(gateway, table), table.global_keys)
+    )
+    local = tuple(bind_unique_key(gateway, table, key).key for key in own)
+    prefixed = [[*dict.fromkeys((*table.shard_key, *key.columns))] for key in spanning if key.identifies_rows]
+    locked = local or tuple(key_of(gateway, table, columns) for columns in prefixed[:1])
+    return RowKeys(shard_key_of(table), local, locked)
 
 
 def has_lockable_values(key: Key) -> bool:

@@ -22,7 +22,7 @@ from ...parser.mentions import identifiers
 from ...sharding import UNDECIDED
 from ...sharding.keys import coerce
 from ...types import INTEGER_TYPES, fold, quote_identifier
-from ..catalog_cache import while_unchanged
+from ..catalog_cache import per_table, while_unchanged
 from ..schema.collations import Collations
 from ..shards.definitions import defaults_and_generated
 from ..shards.stub_tables import defining_table
@@ -274,36 +274,26 @@ class TableKeys:
 _NONE = TableKeys()
 
 
-@while_unchanged(lambda gateway: gateway.placed.tables)
-def _known_keys(_gateway: Gateway) -> dict[tuple[tuple[str, str], int], TableKeys]:
-    """Return the cache of `TableKeys` by table and version, since a caller may have resolved its table before DDL."""
-    return {}
-
-
+@per_table(while_unchanged(lambda gateway: gateway.placed.tables))
 def enforced_keys(gateway: Gateway, table: Table) -> TableKeys:
-    """Return a table's cross-shard unique keys and the foreign keys from and to it, cached per catalog.
+    """Return a table's cross-shard unique keys and the foreign keys from and to it.
 
     Raises errors.Error if DuckDB cannot provide the types.
     """
-    known, catalog = _known_keys(gateway), gateway.placed
-    found = known.get(version := (table.key, table.version))
-    if found is None:
-        table = (
-            catalog.tables.get(table.key, table) if table.is_distributed else table
-        )  # DDL on a distributed table takes no lock here.
-        uniques = tuple(bind_unique_key(gateway, table, key) for key in table.global_keys)
-        parents = tuple(
-            bind_foreign_key(gateway, table, key, catalog.tables[key.parent_key])
-            for key in table.foreign_keys
-        )
-        children = tuple(
-            bind_foreign_key(gateway, child, key, table)
-            for child in catalog.ready_tables()
-            for key in child.foreign_keys
-            if key.parent_key == table.key
-        )
-        found = known.setdefault(version, TableKeys(uniques, parents, children) or _NONE)
-    return found
+    catalog = gateway.placed
+    if table.is_distributed:  # DDL on a distributed table takes no lock here.
+        table = catalog.tables.get(table.key, table)
+    uniques = tuple(bind_unique_key(gateway, table, key) for key in table.global_keys)
+    parents = tuple(
+        bind_foreign_key(gateway, table, key, catalog.tables[key.parent_key]) for key in table.foreign_keys
+    )
+    children = tuple(
+        bind_foreign_key(gateway, child, key, table)
+        for child in catalog.ready_tables()
+        for key in child.foreign_keys
+        if key.parent_key == table.key
+    )
+    return TableKeys(uniques, parents, children) or _NONE
 
 
 def bind_unique_key(

@@ -18,7 +18,7 @@ from ...storage.operations import CAPTURED, Operation, apply
 from ...threads import run_in_background
 from ...transactions.lock_resources import note_append
 from ...wal.rows import ROWS_NAME, Rows, arrow_batches, arrow_rows, chunked, round_trips_in_arrow
-from ..catalog_cache import while_unchanged
+from ..catalog_cache import per_table, while_unchanged
 from ..schema.columns import without_generated_columns
 from ..shards.names import table_on
 from .logged_rows import logged_rows
@@ -34,18 +34,10 @@ if TYPE_CHECKING:
 _OVERLAPPED_BYTES = 256 << 10
 
 
-@while_unchanged(lambda gateway: gateway.catalog)
-def _known_captures(_gateway: Gateway) -> dict[tuple[tuple[str, str], int], Capture | None]:
-    """Return the cache of `Capture` by table and version, since a caller may have resolved its table before DDL."""
-    return {}
-
-
+@per_table(while_unchanged(lambda gateway: gateway.catalog))
 def cached_capture(gateway: Gateway, table: Table) -> Capture | None:
     """Return how a table's changes are captured for subscribers and incremental views, or None if they are not."""
-    known, version = _known_captures(gateway), (table.key, table.version)
-    if version not in known:
-        known[version] = capture_of(gateway.catalog, table)
-    return known[version]
+    return capture_of(gateway.catalog, table)
 
 
 class ShardCapture:

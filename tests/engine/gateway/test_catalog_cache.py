@@ -2,7 +2,7 @@
 
 from duckraft.engine.database import Database
 from duckraft.engine.gateway import catalog_cache
-from duckraft.engine.gateway.catalog_cache import ShapePart, per_catalog_version, while_unchanged
+from duckraft.engine.gateway.catalog_cache import ShapePart, per_catalog_version, per_table, while_unchanged
 
 
 def test_a_value_is_computed_again_after_ddl_and_grants_but_not_after_writes():
@@ -19,6 +19,17 @@ def test_a_value_is_computed_again_after_ddl_and_grants_but_not_after_writes():
             before = {one: one(database.gateway) for one in (by_version, by_tables)}
             session.execute(sql)
             assert [one(database.gateway) is value for one, value in before.items()] == kept, sql
+
+
+def test_a_table_from_before_ddl_does_not_answer_for_the_current_one():
+    names = per_table(per_catalog_version)(lambda _, table: [column.name for column in table.columns])
+    with Database.open(shards=1) as database, database.session() as session:
+        session.execute("CREATE TABLE t (k INT)")
+        gateway, old = database.gateway, database.catalog.table("main", "t")
+        session.execute("ALTER TABLE t ADD v INT")
+        new = database.catalog.table("main", "t")
+        assert (names(gateway, old), names(gateway, new)) == (["k"], ["k", "v"])
+        assert names(gateway, new) is names(gateway, new)
 
 
 def test_a_part_is_found_by_shape_unless_it_was_made_for_an_older_catalog():
