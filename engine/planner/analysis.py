@@ -19,7 +19,7 @@ from ..parser.lexer import significant
 from ..types import fold
 from .sqlglot_parser import DIALECT, parse
 
-_DATABASE_NAME = re.compile(r"\bcurrent_(database|catalog|schemas)\b", re.IGNORECASE)
+_DATABASE_NAME = re.compile(r'\bcurrent_(database|catalog|schemas)\b|\bmemory"?\s*\.', re.IGNORECASE)
 _NEGATIVE_SUBSCRIPT = re.compile(r"\[-\d")
 
 REF = "duckraft_ref"
@@ -65,10 +65,10 @@ class Analysis:
             for column in self.root.find_all(exp.Column)
         )
 
-    def exposes_database_name(self) -> bool:
-        """Return whether the result may contain the current database's name, which differs on a shard.
+    def uses_database_name(self) -> bool:
+        """Return whether the statement may return the current database's name, or qualify a column with it.
 
-        `f(*COLUMNS(*))` names its result after the qualified column names.
+        A shard has another name. `f(*COLUMNS(*))` names its result after the qualified column names.
         """
         spreads = any(columns.args.get("unpack") for columns in self.root.find_all(exp.Columns))
         return spreads or _DATABASE_NAME.search(self.text) is not None

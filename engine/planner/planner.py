@@ -305,7 +305,7 @@ def _pruned(query: Query, parameters: Parameters, statistics: Statistics | None)
 
 def _may_route(analysis: Analysis) -> bool:
     """Return whether a statement means the same on a shard as on the gateway."""
-    return not analysis.others and not analysis.uses_rowid() and not analysis.exposes_database_name()
+    return not analysis.others and not analysis.uses_rowid() and not analysis.uses_database_name()
 
 
 def _routed(routes: dict[TableRef, TableRoute], version: int) -> Plan | None:

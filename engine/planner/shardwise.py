@@ -53,7 +53,7 @@ def _block(text: str, parameters: Parameters, catalog: Catalog, binder: Binder) 
         return f"it reads relations that are not tables of the database: {', '.join(dict.fromkeys(analysis.others))}"
     if not analysis.refs:
         return "it reads no table"
-    if analysis.uses_rowid() or analysis.exposes_database_name():
+    if analysis.uses_rowid() or analysis.uses_database_name():
         return "it uses values that differ between shards"
     if not binder.same_meaning(text, analysis.root.sql(dialect=DIALECT)):
         return "the query could not be parsed reliably"
