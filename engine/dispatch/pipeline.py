@@ -13,7 +13,7 @@ from ..executor.uncommitted_ddl import wait_for_ddl
 from .authorization import apply_policies, authorize
 from .execution import execute, use_result_cache
 from .retries import retry
-from .rewrites import handle_dependents, inline_views, intercept, rewrite
+from .rewrites import create_deferred, handle_dependents, inline_views, intercept, rewrite
 from .routing import distribute, route
 from .sequences import reserve_sequences
 from .transaction_scope import join_transaction
@@ -27,6 +27,7 @@ STAGES = (
     route,
     # On the node that runs the statement, whose catalog therefore decides on privileges:
     wait_for_ddl,
+    create_deferred,
     authorize,
     apply_policies,
     reserve_sequences,

@@ -55,6 +55,19 @@ def intercept(proceed: Handler, context: Context, statement: Statement, paramete
     return proceed(context, statement, parameters)
 
 
+def create_deferred(
+    proceed: Handler, context: Context, statement: Statement, parameters: Parameters
+) -> Result:
+    """Run a statement, after trying again to create any view or macro that it names and DuckDB lacks."""
+    gateway = context.gateway
+    if (deferred := gateway.views.deferred_names) and any(
+        fold(reference.name[-1]) in deferred for reference in statement.references.names
+    ):
+        with gateway.write_lock:
+            gateway.views.retry_deferred()
+    return proceed(context, statement, parameters)
+
+
 def handle_dependents(
     proceed: Handler, context: Context, statement: Statement, parameters: Parameters
 ) -> Result:

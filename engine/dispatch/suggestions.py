@@ -18,6 +18,10 @@ _MISSING = re.compile(
     r"(?P<fact>(?:(?:Table|View) with name |(?:sharded )?table |relation |materialized view )?"
     r'"?(?P<name>[^"]+)"? does not exist!?)(?:\nDid you mean "(?P<suggested>.*)"\?)?'
 )
+_UNBOUND = (
+    "The catalog has a view of this name, but its query cannot be bound."
+    " Attach or create what it reads, or replace the view."
+)
 
 
 def suggest_table(context: Context, error: Error) -> Error | None:
@@ -25,6 +29,8 @@ def suggest_table(context: Context, error: Error) -> Error | None:
     if (missing := _MISSING.fullmatch(error.message)) is None or "Did you mean" in (error.hint or ""):
         return None
     written, suggested, names = fold(missing["name"]), missing["suggested"], _names(context)
+    if written.rpartition(".")[2] in context.gateway.views.deferred_names:
+        return type(error)(missing["fact"], sqlstate=error.sqlstate, hint=_UNBOUND, position=error.position)
     if suggested:
         names[fold(suggested).rpartition(".")[2]] = suggested
     matches = get_close_matches(written.rpartition(".")[2], names, n=1)

@@ -1,6 +1,7 @@
 """The catalog's objects are created at the gateway: a view per table, and user views, macros and types.
 
-A definition that references a missing object waits, and is retried whenever other objects are created.
+A definition that references a missing object waits. It is retried whenever other objects are created, and before a
+statement that names it, since a file or an attached database appears without DDL.
 `sequences/blocks.py` handles sequences, and the callers decide when to create what.
 """
 
@@ -10,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
 
-from ...adapter import duck
+from ...adapter import duck, settings
 from ...adapter.error_monitor import OUT_OF_MEMORY
 from ...catalog.catalogs import Catalogs
 from ...catalog.model import Catalog
@@ -29,6 +30,9 @@ from ..shards.definitions import ddl_by_table
 from .fixed_names import KnownNames, ParsedDefinition, parse_definitions, qualified_ddl
 
 log = logger("duckraft.recovery")
+
+_LENIENT = (("lambda_syntax", "ENABLE_SINGLE_ARROW"), ("old_implicit_casting", "true"))
+"""The session that made a definition may have had these settings, without which DuckDB would refuse it now."""
 
 
 def make_definition(
@@ -64,6 +68,11 @@ class GatewayViews:
         catalog = self._catalogs.saved_ahead or self._catalogs.current
         shown = ((self._columns.get(key), table) for key, table in catalog.tables.items())
         return any(names not in (None, _column_names(table)) for names, table in shown)
+
+    @property
+    def deferred_names(self) -> set[str]:
+        """Return the folded names of the definitions that lack a dependency. Any thread may call this."""
+        return {known.definition.key[2] for known in self._waiting}
 
     def create_all(self, tables: Sequence[Table]) -> None:
         """Create the table views at startup. An unreadable table is deferred, and does not block the others."""
@@ -184,9 +193,10 @@ class GatewayViews:
             return
         names = KnownNames.of(self._catalogs.current)
         count = -1
-        while self._waiting and len(self._waiting) != count:
-            count = len(self._waiting)
-            self._waiting = [known for known in self._waiting if not self._try_create(known, names)]
+        with settings.overridden(self._instance, _LENIENT):
+            while self._waiting and len(self._waiting) != count:
+                count = len(self._waiting)
+                self._waiting = [known for known in self._waiting if not self._try_create(known, names)]
 
     def refresh_triggers(self) -> None:
         """Update `duckdb_triggers()` to list the triggers of the current catalog."""
