@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from ..access.roles import Object
 from ..adapter.composed_sql import at_position
+from ..adapter.settings import reinterpreting
 from ..catalog.sources import API, REQUEST_STATEMENTS
 from ..errors import ProgrammingError
 from ..executor.context import Context, Handler
@@ -51,7 +52,7 @@ class Rewrite:
     """This is a cached rewrite of a statement.
 
     `sql` has named session parameters. `numbered` numbers them after the user's `count` parameters, if that is
-    possible.
+    possible. `copied` is as in `Rewriter`.
     """
 
     sql: str
@@ -63,6 +64,7 @@ class Rewrite:
     assumptions: frozenset[tuple[str, str]]
     guards: Mapping[Object, RowGuard]
     listed: Sequence[ListedValues] | None
+    copied: frozenset[str]
 
     def suits(self, parameters: Parameters) -> bool:
         """Return whether the parameters have the types that the rewrite relies on to keep hidden rows from leaking."""
@@ -143,6 +145,7 @@ def _rewrite(
     sql = rewriter.statement(statement, trace)
     guards = guards_of(gateway, rewriter, statement, trace)
     own = parameter_names(statement.text)
+    listed = listed_values(gateway, rewriter, statement, trace) if guards else None
     added = sorted(name for name in parameter_names(sql) if name.startswith(PREFIX))
     numbers = {name: f"${at}" for at, name in enumerate(added, len(own) + 1)}
     is_numbered = statement.kind in _TAKE_PARAMETERS and own == {str(at + 1) for at in range(len(own))}
@@ -155,7 +158,8 @@ def _rewrite(
         frozenset(table for table in trace.protected if inspector.access.row_security[table].is_enabled),
         frozenset(rewriter.assumptions),
         guards,
-        listed_values(gateway, rewriter, statement, trace) if guards else None,
+        listed,
+        frozenset(rewriter.copied),
     )
 
 
@@ -172,7 +176,7 @@ def _bind(context: Context, rewrite: Rewrite, original: Statement, parameters: P
     """Return a runnable statement by filling the session's settings into a cached row-level security rewrite.
 
     The checks on written rows are dropped if an INSERT's VALUES already pass. Raises ProgrammingError (42501) if
-    `row_security` is off.
+    `row_security` is off, or if a setting would change what a policy permits.
     """
     session, setting = rewrite.source, context.security.get
     if rewrite.tables and setting(ROW_SECURITY) == "off":
@@ -180,6 +184,12 @@ def _bind(context: Context, rewrite: Rewrite, original: Statement, parameters: P
             f'query would be affected by row-level security policy for table "{min(rewrite.tables)[2]}"',
             sqlstate="42501",
             hint="Run SET row_security = on, or use a role with BYPASSRLS.",
+        )
+    if name := reinterpreting(context.connections.nondefault_settings(), rewrite.copied):
+        raise ProgrammingError(
+            f"{name} would change the meaning of a row-level security policy or of a view that it protects",
+            sqlstate="42501",
+            hint=f"Run RESET {name}.",
         )
 
     def with_literals(sql: str) -> str:

@@ -66,6 +66,8 @@ class Rewriter:
         self._trusts_parameters = trusts_parameters
         self._expanding: list[object] = []
         self.assumptions: set[tuple[str, str]] = set()
+        self.copied: set[str] = set()
+        """These are the texts of the policies, views and macros that have become a part of the statement."""
         self.filters_target = False
         """This is true if the rewritten text itself keeps an UPDATE or DELETE away from hidden rows."""
 
@@ -95,6 +97,7 @@ class Rewriter:
         for stored in applicable_conditions(
             access.row_security[table], access.effective_roles(role), command, is_new=is_new
         ):
+            self.copied.add(stored.sql)
             trace = self._inspector.policy_trace(role, table, stored.sql)
             for condition in self._inspector.cached(stored, self._parameters.parameterized, stored):
                 if trace.protected:
@@ -207,6 +210,7 @@ class Rewriter:
         if not self._inspector.body_trace(role, body).protected:
             return None
         self._inspector.check_binds(body)
+        self.copied.add(body)
         with self._recursion_guard((role, body), name):
             return self._query(body, role)
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
+from ...adapter.settings import reinterpreting
 from ...catalog.distributed import groups_for, planner_catalog
 from ...catalog.model import Catalog, Key
 from ...catalog.objects import Definition, Table, TableState
@@ -75,6 +76,11 @@ class Inlining:
 
     subqueries: tuple[tuple[int, int, str], ...]
 
+    def is_reinterpreted(self, context: Context) -> bool:
+        """Return whether a session would parse the subqueries differently from the views. Raises errors.Error."""
+        texts = (text for _, _, text in self.subqueries)
+        return reinterpreting(context.connections.nondefault_settings(), texts) is not None
+
     def applied_to(self, sql: str) -> str:
         """Return a query of the shape with its views inlined."""
         lexemes = significant(sql)
@@ -93,9 +99,8 @@ def with_views_inlined(context: Context, statement: Statement, parameters: Param
     if query.verb not in _QUERY_VERBS or query.kind is not StatementKind.QUERY or not _may_inline(context):
         return None
     sql = query.text
-    if (
-        inlining := INLINING.cached(context.gateway, sql, lambda: _inlining(context, sql, parameters))
-    ) is None:
+    inlining = INLINING.cached(context.gateway, sql, lambda: _inlining(context, sql, parameters))
+    if inlining is None or inlining.is_reinterpreted(context):
         return None
     return statement.with_text(statement.text.removesuffix(sql) + inlining.applied_to(sql))
 

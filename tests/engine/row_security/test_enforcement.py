@@ -266,3 +266,20 @@ def test_a_security_barrier_keeps_the_readers_conditions_from_hidden_rows(sessio
     assert "n = 1 OFFSET 0" not in str(run(session, "EXPLAIN FROM computed WHERE n = 1"))
     assert error_of(session, reset := "ALTER VIEW v RESET (security_barrier)").sqlstate == "42501"
     assert "OFFSET 0" not in str(run(session, "RESET ROLE", reset, "SET ROLE app", "EXPLAIN FROM v"))
+
+
+def test_integer_division_cannot_widen_a_policy(session):
+    run(session, *SETUP, *AS_TENANT, "SET integer_division = true")
+    assert run(session, "SELECT id / 2 FROM t") == [(0,), (1,)]
+    run(
+        session,
+        "RESET ROLE",
+        "RESET integer_division",
+        "ALTER POLICY own ON t USING (id / 2 = 1)",
+        *AS_TENANT,
+    )
+    for _ in range(3):
+        assert run(session, "SELECT id FROM t WHERE tenant = 2") == []
+    session.execute("SET integer_division = true")
+    for sql in ("SELECT id FROM t WHERE tenant = 2", "INSERT INTO t VALUES (5, 3, '')", "DELETE FROM t"):
+        assert error_of(session, sql).hint == "Run RESET integer_division."

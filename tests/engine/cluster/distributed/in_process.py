@@ -44,7 +44,7 @@ class InProcess:
         ]
 
     def open_session(self, group: str, client: Client, _timeout_s: float) -> Any:
-        as_node = replace(client, user="", identity="", node="coordinator")  # As `NodeGroups` does.
+        as_node = replace(client, user="", identity="", role="", node="coordinator")  # As `NodeGroups` does.
         self.opened.append(_Session(self.databases[group], as_node))
         return self.opened[-1]
 

@@ -107,6 +107,25 @@ def test_a_view_reads_with_the_privileges_of_its_owner_and_the_values_of_the_ses
     assert error_of(session, "FROM hidden WHERE tenant = 2").sqlstate == "42501"
 
 
+@pytest.mark.sql
+def test_a_readers_setting_does_not_change_the_operators_of_a_view(session):
+    create(session)
+    run(session, "CREATE VIEW halves AS SELECT tenant, id, id / 2 AS half FROM t")
+    for value in ("false", "true", "false", "true"):
+        session.execute(f"SET integer_division = {value}")
+        for _ in range(3):
+            assert run(session, "SELECT half FROM halves WHERE tenant = 1 AND id = 1") == [(0.5,)]
+
+
+@pytest.mark.sql
+@pytest.mark.parametrize("column", ["memory.main.t.id", "memory.t.id", '"MEMORY" . t.id'])
+def test_a_column_may_be_qualified_with_the_database(session, column):
+    create(session)
+    run(session, f"CREATE VIEW qualified AS SELECT tenant, {column} FROM t")
+    for sql in (f"SELECT min({column}) FROM t", "SELECT min(id) FROM qualified") * 3:
+        assert run(session, f"{sql} WHERE tenant = 1") == [(1,)]
+
+
 def test_a_repeated_query_has_a_cached_plan():
     with Database.open(shards=2, threads=1) as database, database.session() as session:
         create(session)
