@@ -129,11 +129,12 @@ class Local(_Duckraft):
     def gauges(self):
         cluster = self._deployment.cluster
         used = [
-            psutil.Process(one).memory_info().rss
-            for name in cluster.nodes
-            for one in processes(cluster, name)
+            psutil.Process(one).memory_info() for name in cluster.nodes for one in processes(cluster, name)
         ]
-        found = {("resident memory", "MB"): sum(used) / 1e6}
+        found = {
+            ("resident memory", "MB"): sum(one.rss for one in used) / 1e6,
+            ("memory without mapped files", "MB"): sum(one.rss - one.shared for one in used) / 1e6,
+        }
         if self._primary:
             lags = "SELECT max(lag_s), max(position) - min(applied) FROM duckraft.replicas"
             ((lag_s, unapplied),) = _execute(self._primary, lags)
