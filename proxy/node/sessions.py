@@ -47,7 +47,7 @@ from duckraft.engine.node_api import (
     no_primary_error,
     primary_changed,
 )
-from duckraft.engine.node_requests import Execute, Request
+from duckraft.engine.node_requests import Execute, Request, StageBatch
 from duckraft.engine.parser.api import Statement, first_word
 from duckraft.engine.tasks import BLOCKING, Task, complete
 from duckraft.engine.types import Column, Parameters, Row
@@ -484,12 +484,18 @@ class NodeConnection(LinesConnection):
             return self._run_exchange(batch, request.exchange)
         if self._sent is None or INPUT_ROWS not in sql:
             return self._submit(batch, format_for(request))
-        # If this raises, the rows are kept for the retry.
+        # The sender repeats a request that the fence has refused, without sending its rows again.
         fencing.check(self.session.context.session, Statement(sql))
+        is_refused = False
         try:
             return self._submit(batch, format_for(request), self._sent.reader())
+        except Error as error:
+            # DDL can commit while the statement waits. A staged batch may be refused after its write.
+            is_refused = error.catalog_version is not None and not isinstance(batch[-1], StageBatch)
+            raise
         finally:
-            self._discard_upload()
+            if not is_refused:
+                self._discard_upload()
 
     def _submit(
         self, batch: Sequence[Request], arrow: WantsArrow | None, rows: pa.RecordBatchReader | None = None

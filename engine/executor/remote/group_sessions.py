@@ -26,6 +26,7 @@ from ...node_requests import (
     Prepare,
     Request,
     Snapshot,
+    StageBatch,
     Ticket,
 )
 from ...parser.isolation import Isolation
@@ -392,6 +393,8 @@ class GroupSessions:
                     is_harmless=is_harmless or len(batch) > 1,
                     reads_rows=INPUT_ROWS in request.sql,
                 )
+                if isinstance(request, StageBatch) and group in self._begun:
+                    raise  # It has several steps, and its write must not run twice.
 
     def begin_load(self, group: str, request: Execute) -> None:
         """Start a streaming bulk INSERT on a group's primary, retrying if this node's schema was out of date."""

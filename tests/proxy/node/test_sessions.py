@@ -16,6 +16,7 @@ import pytest
 from duckraft.engine.cluster.distributed.connections.load_stream import LoadStream
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
+from duckraft.engine.executor import fencing
 from duckraft.engine.gateway.results.lossless import lossless
 from duckraft.engine.gateway.results.query_start import exact_arrow
 from duckraft.engine.gateway.services.sessions import Client
@@ -95,6 +96,25 @@ def test_rows_are_uploaded_before_the_statement_that_reads_them(serving_pair: Pa
         assert session.execute("SELECT a FROM t ORDER BY a").fetchall() == [(2,), (3,)]
         with pytest.raises(ProgrammingError, match="rows handed in"):
             session.execute(INSERT)
+
+
+def test_rows_are_kept_for_a_statement_that_ddl_has_overtaken(serving_pair: Pair, monkeypatch) -> None:
+    check = fencing.check
+
+    def before_ddl(*arguments):
+        check(*arguments)
+        monkeypatch.undo()
+        serving_pair.database.session().execute("CREATE TABLE other (a BIGINT)")
+
+    with serving_pair.here.open(2, BOB, 10) as session:
+        session.execute("CREATE TABLE t (a BIGINT)")
+        session.execute(f"SET {fencing.SETTING} = {serving_pair.database.catalog.version}")
+        session.upload_rows(batch(1, 2))
+        monkeypatch.setattr(fencing, "check", before_ddl)
+        with pytest.raises(Error, match="definitions have changed") as refused:
+            session.execute(INSERT)
+        session.execute(f"SET {fencing.SETTING} = {refused.value.catalog_version}")
+        assert session.execute(INSERT).rowcount == 2
 
 
 def begin_load(session: NodeSession) -> None:

@@ -11,13 +11,14 @@ import pyarrow as pa
 from duckraft.engine.cluster.distributed.connections.load_stream import LoadStream
 from duckraft.engine.cluster.distributed.queries.shuffle_source import offer
 from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
 from duckraft.engine.executor import fencing
 from duckraft.engine.gateway.results.query_start import exact_arrow
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.gateway.results.shuffle_output import read_pieces
 from duckraft.engine.gateway.services.groups import GroupState
 from duckraft.engine.gateway.services.sessions import Client
-from duckraft.engine.node_requests import Execute
+from duckraft.engine.node_requests import Execute, StageBatch
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.tasks import BLOCKING, complete
 from duckraft.engine.wal.rows import INPUT_ROWS
@@ -106,9 +107,15 @@ class _Session:
 
     def execute(self, sql: str, parameters: Any = None, *, arrow: Any = None) -> Result:
         self._abort_load()
-        rows = self._reader(sql) if INPUT_ROWS in sql else None
+        uploaded, rows = self._rows, self._reader(sql) if INPUT_ROWS in sql else None
         is_submitted = self._request is not None and self._request.sql == sql
-        return self._run(self._request if is_submitted else Execute(sql, parameters), arrow, rows)
+        request = self._request if is_submitted else Execute(sql, parameters)
+        try:
+            return self._run(request, arrow, rows)
+        except Error as error:
+            if error.catalog_version is not None and not isinstance(request, StageBatch):
+                self._rows = uploaded
+            raise
 
     def submit(self, batch, arrow=None):
         """Pass each request through `execute`, which tests replace to inject faults."""

@@ -11,6 +11,7 @@ from duckraft.engine import session as sessions
 from duckraft.engine.catalog.objects import DistributedDdl
 from duckraft.engine.cluster.distributed.ddl import schema_changes
 from duckraft.engine.cluster.distributed.transactions import parallel_batches
+from duckraft.engine.dispatch import group_writes
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.node_requests import End, Hint, StageBatch
 from duckraft.engine.transactions import shared_commits
@@ -185,3 +186,17 @@ def test_batches_that_share_a_commit_count_their_own_rows(
     )
     assert (found, rows(shop, _TOTALS)) == (counts, [totals])
     assert (commits > 2) is is_older
+
+
+def test_a_batch_counts_once_if_ddl_commits_between_its_write_and_its_decision(home, shop, monkeypatch):
+    hold, pending = group_writes._hold, [home.gateway.groups.databases["east"]]
+
+    def after_ddl(submit, references):
+        if pending and submit.__self__.context.gateway is pending[0].gateway:
+            pending.pop().session().execute("CREATE TABLE other (a INT)")
+        return hold(submit, references)
+
+    monkeypatch.setattr(group_writes, "_hold", after_ddl)
+    assert shop.execute(batch(0, _ADD)).rowcount == 20
+    assert not pending
+    assert rows(shop, "SELECT min(n), max(n) FROM orders") == [(2, 2)]
