@@ -92,15 +92,15 @@ def create_view_with_options(context: Context, statement: Statement) -> Result |
     DuckDB's SECURE means `security_barrier`, except for the views that only DuckDB keeps.
     """
     gateway, name = context.gateway, statement.name
-    is_in_catalog = not (statement.is_temporary or gateway.is_elsewhere(name))
+    if is_in_catalog := not (statement.is_temporary or gateway.is_elsewhere(name)):
+        name = gateway.schema_and_name(name)  # A temporary view may have the same name.
     if is_in_catalog and (sql := without_secure(statement.text)) is not None:
         options = "(security_barrier)"
     elif (found := extract_view_options(statement.text)) is not None:
         sql, options = found
     else:
         return None
-    relation = (RELATION, *map(fold, gateway.schema_and_name(name)))
-    is_skipped = statement.if_exists and relation in gateway.catalog.objects()
+    is_skipped = statement.if_exists and (RELATION, *map(fold, name)) in gateway.catalog.objects()
     with atomic_block(context):
         result = context.run(sql)
         if not (statement.is_temporary or is_skipped):  # A temporary view always runs as the current role.

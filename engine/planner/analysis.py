@@ -19,7 +19,7 @@ from ..parser.lexer import significant
 from ..types import fold
 from .sqlglot_parser import DIALECT, parse
 
-_DATABASE_NAME = re.compile(r'\bcurrent_(database|catalog|schemas)\b|\bmemory"?\s*\.', re.IGNORECASE)
+_DATABASE_NAME = re.compile(r"\bcurrent_(database|catalog|schemas)\b", re.IGNORECASE)
 _NEGATIVE_SUBSCRIPT = re.compile(r"\[-\d")
 
 REF = "duckraft_ref"
@@ -71,7 +71,10 @@ class Analysis:
         A shard has another name. `f(*COLUMNS(*))` names its result after the qualified column names.
         """
         spreads = any(columns.args.get("unpack") for columns in self.root.find_all(exp.Columns))
-        return spreads or _DATABASE_NAME.search(self.text) is not None
+        is_qualified = any(
+            column.db and fold(column.parts[0].name) == "memory" for column in self.root.find_all(exp.Column)
+        )
+        return spreads or is_qualified or _DATABASE_NAME.search(self.text) is not None
 
     def refs_of(self, scope: exp.Expr) -> list[TableRef]:
         """Return the references to catalog tables in the FROM clause of a SELECT or DML statement."""

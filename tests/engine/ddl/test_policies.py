@@ -85,12 +85,11 @@ def test_a_secure_view_has_a_barrier(session, head, dialect):
 
 def test_a_secure_view_survives_a_restart(tmp_path):
     with Database.open(tmp_path, shards=1) as database, database.session() as session:
-        run(session, "CREATE SECURE VIEW v AS SELECT 1", "CREATE TEMP SECURE VIEW gone AS SELECT 2")
-        assert run(session, "FROM v, gone") == [(1, 2)]
+        run(session, "CREATE TEMP SECURE VIEW v AS SELECT 2", "CREATE SECURE VIEW v AS SELECT 1")
+        assert run(session, "FROM v") == [(2,)]
     with Database.open(tmp_path) as database, database.session() as session:
         assert run(session, "FROM v") == [(1,)]
         assert database.catalog.access.has_barriers
-        assert error_of(session, "FROM gone").sqlstate == "42P01"
 
 
 @pytest.mark.parametrize(

@@ -126,6 +126,12 @@ def test_a_column_may_be_qualified_with_the_database(session, column):
         assert run(session, f"{sql} WHERE tenant = 1") == [(1,)]
 
 
+def test_a_table_or_a_string_may_have_the_name_of_the_database():
+    with Database.open(shards=2, threads=1) as database, database.session() as session:
+        run(session, "CREATE TABLE memory (k INT, name TEXT) SHARD BY HASH (k)")
+        assert is_routed(session, "SELECT memory.k FROM memory WHERE k = 1 AND name = 'memory.main.used'")
+
+
 def test_a_repeated_query_has_a_cached_plan():
     with Database.open(shards=2, threads=1) as database, database.session() as session:
         create(session)
