@@ -582,12 +582,6 @@ def guarded[T](call: Callable[[], T], sql: str = "") -> T:
         raise translated(kind, str(error), sql) from None
 
 
-def normalized(connection: Connection, sql: str) -> str:
-    """Return a query as DuckDB prints it after parsing. Raises errors.Error."""
-    query = "SELECT system.main.json_deserialize_sql(system.main.json_serialize_sql($1::VARCHAR))"
-    return str(rows(connection, query, [sql])[0][0])
-
-
 def syntax_tree(connection: Connection, sql: str) -> Any:
     """Return DuckDB's parse tree of a query as decoded JSON. Its "error" field is true if `sql` is not a query."""
     import json

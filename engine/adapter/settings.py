@@ -10,7 +10,6 @@ import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
-from ..parser.lexer import Kind, significant
 from ..types import quote_string
 from . import duck
 
@@ -36,8 +35,6 @@ BASELINE = {
 """Operations without settings of their own run with these baseline values."""
 
 _TIME = frozenset({"TimeZone", "Calendar"})
-_OPERATORS = {"integer_division": "/", "regex_match_operator_semantics": "~"}
-"""These settings decide what an operator means when a text is parsed, rather than when it runs."""
 _SYNONYMS = {"Etc/UTC": "UTC", "ASCENDING": "ASC"}
 _PER_STATEMENT_SETTINGS = re.compile(r"arrow|progress_bar|profil|_known_extensions|^search_path$|^schema$")
 """duckraft changes these settings on a connection as each statement requires."""
@@ -90,16 +87,6 @@ def digest(connection: duck.Connection) -> str:
 def without_time(settings: Settings) -> Settings:
     """Drop the time zone and calendar, for a statement that uses no type with a time zone."""
     return tuple((name, value) for name, value in settings if name not in _TIME)
-
-
-def reinterpreting(settings: Settings, texts: Iterable[str]) -> str | None:
-    """Return one of these settings that makes DuckDB parse an operator in some SQL differently, or else None."""
-    if not (changed := {_OPERATORS[name]: name for name, _ in settings if name in _OPERATORS}):
-        return None
-    symbols = (lexeme.text for sql in texts for lexeme in significant(sql) if lexeme.kind is Kind.SYMBOL)
-    return next(
-        (name for symbol in symbols for operator, name in changed.items() if operator in symbol), None
-    )
 
 
 def for_tables(settings: Settings) -> Settings:

@@ -6,22 +6,19 @@ The catalog and the gateway change together or not at all.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from contextlib import suppress
 from dataclasses import replace
 
 from ..adapter import duck
-from ..adapter.settings import reinterpreting
 from ..admin.system_tables.protection import check_may_create_in
 from ..catalog.model import Catalog
 from ..catalog.objects import Definition
-from ..errors import Error, NotSupportedError, OperationalError, ProgrammingError
+from ..errors import NotSupportedError, OperationalError, ProgrammingError
 from ..gateway.connections import SessionConnections
 from ..gateway.default_database import HOME
 from ..gateway.gateway import Gateway
 from ..gateway.participants.markers import TABLE_FENCE
 from ..gateway.results.result import Result
 from ..gateway.schema.fixed_names import KnownNames, parse_definitions, qualified_ddl
-from ..parser.bodies import bodies
 from ..parser.statement import Statement
 from ..types import Parameters, fold, quote_identifier
 from .index_rebuild import rebuilding_indexes
@@ -36,8 +33,8 @@ def create_definition(
     parameters: Parameters,
 ) -> Result:
     """Run a CREATE VIEW, MACRO, FUNCTION, TYPE or SCHEMA. The caller holds the write lock. Raises errors.Error."""
+    sql = statement.text
     kind = statement.definition_kind
-    sql = _with_fixed_operators(connections, kind, statement.text)
     tag = f"CREATE {_TAGS.get(kind, kind)}"
     name = statement.name
     if kind == "VIEW" and not statement.is_temporary and gateway.find_listed(name) is not None:
@@ -159,17 +156,6 @@ def _qualify_names(gateway: Gateway, connection: duck.Connection, definition: De
         duck.execute(connection, f"DROP {definition.kind} {name}")
         for statement in statements:
             duck.execute(connection, statement)
-
-
-def _with_fixed_operators(connections: SessionConnections, kind: str, sql: str) -> str:
-    """Return a definition that means without the session's settings, as after a restart, what it does with them."""
-    for body in reversed(bodies(kind, sql)):
-        text, prefix = sql[body.start : body.end], "" if body.is_query else "SELECT "
-        if reinterpreting(connections.nondefault_settings(), [text]):
-            with suppress(Error):  # The statement itself reports its syntax error.
-                parsed = duck.normalized(connections.gateway, prefix + text)
-                sql = sql[: body.start] + parsed.removeprefix(prefix) + sql[body.end :]
-    return sql
 
 
 def _type_text(connection: duck.Connection, schema: str, name: str) -> str:

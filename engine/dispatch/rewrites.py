@@ -25,11 +25,13 @@ from ..parser.enums import parse_alter_type
 from ..parser.like_clauses import like_clauses
 from ..parser.locks import may_lock_rows
 from ..parser.policies import VIEW_OPTIONS
+from ..parser.settable_operators import with_explicit_division
 from ..parser.statement import Statement
 from ..types import Column, Parameters, fold
 from . import dependencies
 from .handlers import HANDLERS
 
+_STORED_AS_TEXT = frozenset({"VIEW", "MACRO", "FUNCTION", "TRIGGER", "POLICY"})
 _MAY_BE_INLINED = frozenset({"SELECT", "WITH", "FROM", "EXPLAIN"})
 
 
@@ -74,6 +76,10 @@ def handle_dependents(
     """Run a statement, and for DDL also check or update its dependents: enum columns, views, the search path."""
     if statement.verb not in ("CREATE", "ALTER", "DROP"):
         return proceed(context, statement, parameters)
+    if statement.kind is StatementKind.MATERIALIZED or statement.object_kind in _STORED_AS_TEXT:
+        statement = statement.with_text(
+            with_explicit_division(context.connections.nondefault_settings(), statement.text)
+        )
     is_view = statement.verb == "CREATE" and statement.object_kind == "VIEW"
     if statement.object_kind == "POLICY" or (
         is_view and not statement.keywords.isdisjoint({*VIEW_OPTIONS, "SECURE"})

@@ -10,7 +10,6 @@ from dataclasses import replace
 
 from ..access.roles import Object
 from ..adapter.composed_sql import at_position
-from ..adapter.settings import reinterpreting
 from ..catalog.sources import API, REQUEST_STATEMENTS
 from ..errors import ProgrammingError
 from ..executor.context import Context, Handler
@@ -24,6 +23,7 @@ from ..lazy import dataclass
 from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.edits import with_parameters_replaced
 from ..parser.parameters import check_parameters, named_parameters, parameter_names
+from ..parser.settable_operators import reinterpreting
 from ..parser.statement import Statement
 from ..types import Parameters
 from .conditions import PREFIX, SessionParameters, Value, literal

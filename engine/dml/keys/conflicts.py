@@ -39,6 +39,7 @@ from ..staged_change import staging_table
 
 _NOT_ONLY_COLUMNS = re.compile(r"(?i)constraint|conflict\s*\([^)]*(?:[(:]|\)\s*where\b)")
 _normalized: dict[str, str] = BoundedCache(256)
+_NORMALIZED = "SELECT system.main.json_deserialize_sql(system.main.json_serialize_sql($1::VARCHAR))"
 
 
 def arbiter_keys(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence[Key]:
@@ -206,7 +207,7 @@ def _normalized_tokens(gateway: Gateway, table: Table, expression: str) -> tuple
     if (text := _normalized.get(expression)) is None:
         with gateway.internal_connection() as connection, at_position(None):
             duck.parse(connection, query := f"SELECT {expression}")
-            text = _normalized[expression] = duck.normalized(connection, query)
+            text = _normalized[expression] = duck.rows(connection, _NORMALIZED, [query])[0][0]
     strings = {fold(column.name) for column in table.columns if column.type == "VARCHAR"}
     words, opened = list[str](), list[int]()
     for lexeme in significant(text):

@@ -17,6 +17,7 @@ from ...catalog.triggers import TRIGGER, Trigger, trigger_catalog_name
 from ...errors import NotSupportedError, ProgrammingError
 from ...parser.classify import StatementKind
 from ...parser.dml import parse_dml
+from ...parser.settable_operators import reinterpreting
 from ...parser.statement import Statement
 from ...parser.triggers import TriggerParts
 from ...types import fold
@@ -61,9 +62,11 @@ def define_trigger(checker: Checker, statement: Statement) -> None:
 def check_may_fire(context: Context, trigger: Trigger) -> None:
     """Raise errors.Error unless a trigger's owner has the privileges for its body.
 
-    It also raises if row-level security applies to the body, or a temporary object shadows a name in it.
+    It also raises if row-level security applies to the body, or if a temporary object or a setting changes its meaning.
     """
     _check_not_shadowed(context, trigger)
+    if name := reinterpreting(context.connections.nondefault_settings(), [trigger.definition.sql]):
+        raise NotSupportedError(f"{name} would change the meaning of the trigger", hint=f"Run RESET {name}.")
     gateway = context.gateway
     passed, catalog = passed_checks(gateway), gateway.catalog
     owner = catalog.access.owners.get(trigger.definition.key, "")

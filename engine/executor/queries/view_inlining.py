@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
-from ...adapter.settings import reinterpreting
 from ...catalog.distributed import groups_for, planner_catalog
 from ...catalog.model import Catalog, Key
 from ...catalog.objects import Definition, Table, TableState
@@ -25,6 +24,7 @@ from ...parser.fingerprint import number_parameters
 from ...parser.lexer import significant
 from ...parser.mentions import references_in
 from ...parser.references import ReferenceKind
+from ...parser.settable_operators import reinterpreting
 from ...parser.statement import Statement
 from ...planner.analysis import TableRef, analyse
 from ...planner.planner import Shards, route_query

@@ -283,3 +283,6 @@ def test_integer_division_cannot_widen_a_policy(session):
     session.execute("SET integer_division = true")
     for sql in ("SELECT id FROM t WHERE tenant = 2", "INSERT INTO t VALUES (5, 3, '')", "DELETE FROM t"):
         assert error_of(session, sql).hint == "Run RESET integer_division."
+    run(session, "RESET ROLE", "ALTER POLICY own ON t USING (id / 2 = 1)", *AS_TENANT)
+    for setting in ("true", "false"):  # The policy now means what it did in its author's session.
+        assert run(session, f"SET integer_division = {setting}", "SELECT id FROM t") == [(2,), (3,)]

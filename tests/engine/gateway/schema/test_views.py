@@ -15,7 +15,6 @@ TABLE = ("CREATE TABLE t (k INT, s TEXT) SHARD BY HASH (k)", "INSERT INTO t VALU
     ("setting", "expression", "value", "is_needed_to_read"),
     [
         ("integer_division = true", "k / 2", 3, False),
-        ("regex_match_operator_semantics = 'full'", "s ~ 'b'", False, False),
         ("lambda_syntax = 'ENABLE_SINGLE_ARROW'", "list_transform([k], x -> x + 1)", [8], True),
         ("old_implicit_casting = true", "length(k)", 1, True),
     ],
@@ -31,6 +30,33 @@ def test_a_definition_that_needs_a_setting(tmp_path, setting, expression, value,
         assert run(session, *TABLE, f"SET {setting}", *objects, query) == [(value,) * 3]
     with Database.open(tmp_path) as database, database.session() as session:
         assert run(session, *[f"SET {setting}"] * is_needed_to_read, query) == [(value,) * 3]
+
+
+@pytest.mark.sql
+def test_a_division_keeps_the_meaning_that_its_author_had_set(session):
+    run(session, *TABLE, "CREATE TABLE log (half DOUBLE)", "SET integer_division = true")
+    run(
+        session,
+        "CREATE MACRO half(x, more := 1/-2) AS x / 2 + more",
+        "CREATE MATERIALIZED VIEW stored AS SELECT k / 2 AS half, '/' AS mark FROM t",
+        "CREATE TRIGGER logged AFTER INSERT ON t REFERENCING NEW TABLE AS n INSERT INTO log SELECT k / 2 FROM n",
+        "INSERT INTO t VALUES (7, '')",
+    )
+    run(session, "RESET integer_division", "INSERT INTO t VALUES (7, '')", "REFRESH MATERIALIZED VIEW stored")
+    assert run(session, "SELECT DISTINCT half(7), * FROM stored, log") == [(3, 3, "/", 3)]
+
+
+@pytest.mark.sql
+def test_a_writer_cannot_change_the_division_in_a_trigger(session):
+    run(session, *TABLE, "CREATE TABLE log (half DOUBLE)")
+    run(
+        session,
+        "CREATE TRIGGER logged AFTER INSERT ON t INSERT INTO log SELECT 7 / 2",
+        "SET integer_division = true",
+    )
+    assert error_of(session, "INSERT INTO t VALUES (1, '')").hint == "Run RESET integer_division."
+    assert run(session, "RESET integer_division", "INSERT INTO t VALUES (1, '')", "FROM log") == [(3.5,)]
+    assert run(session, "SELECT count(*) FROM t") == [(2,)]
 
 
 @pytest.fixture
