@@ -373,7 +373,10 @@ class GroupSessions:
             batch = [request] if begin is None or group in self._begun else [begin, request]
             try:
                 try:
-                    return (yield from session.submit(batch, arrow))
+                    result = yield from session.submit(batch, arrow)
+                    if batch[1:] and result.streaming:  # The state of the transaction follows the last row.
+                        result.complete(self._state.gateway.scratch.path)
+                    return result
                 except BaseException as error:
                     if batch[1:] and not isinstance(error, Error):
                         session.close()  # It will remain unknown whether the transaction has begun.

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 import duckdb
 import pyarrow as pa
@@ -17,10 +18,12 @@ from duckraft.engine.cluster.distributed.connections.load_stream import LoadStre
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.executor import fencing
+from duckraft.engine.executor.remote.group_sessions import GroupSessions
 from duckraft.engine.gateway.results.lossless import lossless
 from duckraft.engine.gateway.results.query_start import exact_arrow
 from duckraft.engine.gateway.services.sessions import Client
-from duckraft.engine.node_requests import Execute
+from duckraft.engine.node_requests import Begin, Execute
+from duckraft.engine.tasks import complete
 from duckraft.engine.wal.log_clock import LogClock
 from duckraft.proxy.address import Address
 from duckraft.proxy.client.session import RemoteSession
@@ -115,6 +118,16 @@ def test_rows_are_kept_for_a_statement_that_ddl_has_overtaken(serving_pair: Pair
             session.execute(INSERT)
         session.execute(f"SET {fencing.SETTING} = {refused.value.catalog_version}")
         assert session.execute(INSERT).rowcount == 2
+
+
+def test_a_transaction_that_begins_with_a_streamed_result_is_rolled_back(serving_pair: Pair) -> None:
+    with Database.open(shards=1) as home, home.session() as own, serving_pair.here.open(2, BOB, 10) as remote:
+        sessions = GroupSessions(own.context.session, SimpleNamespace(open_session=lambda *_: remote))
+        result = complete(sessions.submit("east", Execute("FROM range(2)"), begin=Begin("READ COMMITTED")))
+        assert result.fetchall() == [(0,), (1,)]
+        assert sessions.begun == {"east"}
+        sessions.roll_back()
+        assert not remote.in_transaction
 
 
 def begin_load(session: NodeSession) -> None:
