@@ -77,9 +77,8 @@ def handle_dependents(
     if statement.verb not in ("CREATE", "ALTER", "DROP"):
         return proceed(context, statement, parameters)
     if statement.kind is StatementKind.MATERIALIZED or statement.object_kind in _STORED_AS_TEXT:
-        statement = statement.with_text(
-            with_explicit_division(context.connections.nondefault_settings(), statement.text)
-        )
+        text = with_explicit_division(context.connections.nondefault_settings(), statement.text)
+        statement = statement if text == statement.text else statement.with_text(text)
     is_view = statement.verb == "CREATE" and statement.object_kind == "VIEW"
     if statement.object_kind == "POLICY" or (
         is_view and not statement.keywords.isdisjoint({*VIEW_OPTIONS, "SECURE"})

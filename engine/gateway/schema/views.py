@@ -189,14 +189,20 @@ class GatewayViews:
         """
         self._unreadable = self._create_readable(self._unreadable)
         self.refresh_triggers()
+        self._create_waiting()
+        if self._waiting:
+            with suppress(Error), settings.overridden(self._instance, _LENIENT):
+                self._create_waiting()
+
+    def _create_waiting(self) -> None:
+        """Create the waiting definitions until no more of them can be bound."""
         if not self._waiting:
             return
         names = KnownNames.of(self._catalogs.current)
         count = -1
-        with settings.overridden(self._instance, _LENIENT):
-            while self._waiting and len(self._waiting) != count:
-                count = len(self._waiting)
-                self._waiting = [known for known in self._waiting if not self._try_create(known, names)]
+        while self._waiting and len(self._waiting) != count:
+            count = len(self._waiting)
+            self._waiting = [known for known in self._waiting if not self._try_create(known, names)]
 
     def refresh_triggers(self) -> None:
         """Update `duckdb_triggers()` to list the triggers of the current catalog."""
