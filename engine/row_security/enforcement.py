@@ -145,7 +145,6 @@ def _rewrite(
     sql = rewriter.statement(statement, trace)
     guards = guards_of(gateway, rewriter, statement, trace)
     own = parameter_names(statement.text)
-    listed = listed_values(gateway, rewriter, statement, trace) if guards else None
     added = sorted(name for name in parameter_names(sql) if name.startswith(PREFIX))
     numbers = {name: f"${at}" for at, name in enumerate(added, len(own) + 1)}
     is_numbered = statement.kind in _TAKE_PARAMETERS and own == {str(at + 1) for at in range(len(own))}
@@ -158,7 +157,7 @@ def _rewrite(
         frozenset(table for table in trace.protected if inspector.access.row_security[table].is_enabled),
         frozenset(rewriter.assumptions),
         guards,
-        listed,
+        listed_values(gateway, rewriter, statement, trace) if guards else None,
         frozenset(rewriter.copied),
     )
 
