@@ -5,12 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from ...adapter.composed_sql import in_statement, numbered_from
+from ...cache import BoundedCache
 from ...catalog.objects import Table
+from ...gateway.catalog_cache import per_catalog_version
+from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...lazy import regex
 from ...parser.filtered_tables import FilteredTable, filtered_tables
 from ...parser.fingerprint import number_parameters
 from ...storage.key_lookups import find_candidates
+from ...storage.mapped_keys import mapped_keys
 from ...types import Parameters, fold
 from ..context import Context
 from .table_bindings import Reference, with_references
@@ -18,6 +22,7 @@ from .table_bindings import Reference, with_references
 _WHERE = regex(r"(?i)\bwhere\b")
 _SCANNED = regex(r'(?i)\bfrom\s+(?:(?:"[^"]*"|\w+)\.)??(?:(?:"([^"]*)"|(\w+))\.)?(?:"([^"]*)"|(\w++))(?!\.)')
 """This finds the schemas and tables that are worth lexing a query for."""
+_REMEMBERED_QUERIES, _MAX_REMEMBERED_CHARS = 512, 8192
 
 
 def run_index_scan(
@@ -33,11 +38,16 @@ def run_index_scan(
     reads, or None. `run` starts it with these references narrowed, on a new or already held snapshot.
     Raises errors.Error.
     """
-    if not _may_use_index(context, sql, shard):
+    gateway = context.gateway
+    if sql in (keyless := _keyless_queries(gateway)) or not _may_use_index(context, sql, shard):
         return None
-    stores = list(context.gateway.transactions.stores.values())
-    epochs, text = [store.key_maps.epoch for store in stores], number_parameters(sql)
-    found = (_narrowed(context, reference, parameters, shard) for reference in filtered_tables(text))
+    if not (keyed := [read for read in filtered_tables(number_parameters(sql)) if _has_key(gateway, read)]):
+        if len(sql) <= _MAX_REMEMBERED_CHARS:
+            keyless[sql] = None
+        return None
+    stores = list(gateway.transactions.stores.values())
+    epochs = [store.key_maps.epoch for store in stores]
+    found = (_narrowed(context, read, parameters, shard) for read in keyed)
     if not (narrowed := list(filter(None, found))):
         return None
     with numbered_from(sql), in_statement(with_references(sql, narrowed, None)):
@@ -46,6 +56,18 @@ def run_index_scan(
         return result
     result.close()
     return None
+
+
+@per_catalog_version
+def _keyless_queries(_gateway: Gateway) -> BoundedCache[str, None]:
+    """Return the texts of recent queries whose filters cover no key, such as those of a tenant's dashboard."""
+    return BoundedCache(_REMEMBERED_QUERIES)
+
+
+def _has_key(gateway: Gateway, read: FilteredTable) -> bool:
+    """Return whether the equalities on a table cover all columns of one of its keys or indexes."""
+    table = gateway.find_table(read.name)
+    return table is not None and any(read.equal.keys() >= set(key.columns) for key in mapped_keys(table))
 
 
 def _may_use_index(context: Context, sql: str, shard: int | None) -> bool:

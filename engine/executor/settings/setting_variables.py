@@ -16,6 +16,7 @@ from ...gateway.connections.session_connections import variable_key
 from ...gateway.settings.setting_macros import VARIABLE, may_read_settings
 from ...lazy import regex
 from ...parser.session_functions import CURRENT_USER, SESSION_USER
+from ...parser.text_cache import cached_by_text
 from ...types import Parameters, quote_identifier, quote_string
 from .security_settings import DEFAULTS
 
@@ -123,11 +124,13 @@ class SettingVariables:
         self._connections.apply_to_shards(key, sql, parameters)
 
 
+@cached_by_text
 def _reads_own(sql: str) -> bool:
     """Return whether the SQL may read duckraft's own settings."""
     return may_read_settings(sql) or has_dynamic_sql(sql)
 
 
+@cached_by_text
 def _reads_variables(sql: str) -> bool:
     """Return whether the SQL mentions `getvariable` or `duckdb_variables`, computes SQL, or may list roles."""
     folded = sql.lower()

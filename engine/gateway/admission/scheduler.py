@@ -13,6 +13,7 @@ from contextlib import suppress
 
 from ...errors import OperationalError
 from ...interruption import Running, watchdog
+from ...tasks import Signal
 from .policy import Policy, Scan
 
 MAX_QUEUED, MAX_QUEUED_PER_ROLE = 1024, 512
@@ -30,7 +31,7 @@ class Scheduler:
         self.waited_s = 0.0
         self._policy = Policy()
         self._lock = threading.Lock()
-        self._waiters: dict[Scan, threading.Event] = {}
+        self._waiters: dict[Scan, Signal] = {}
         self._finished: deque[tuple[Scan, float]] = deque()
         self._is_ticking = False
 
@@ -51,10 +52,10 @@ class Scheduler:
         Raises QueryCanceledError, or OperationalError (53000) if the queue is full.
         """
         with self._lock:
-            event = None if self._policy.try_start(scan, time.monotonic()) else self._enqueue(scan)
-            self.outcomes["immediate"] += event is None
-        if event is not None:
-            self._wait(running, scan, event, is_urgent)
+            started = None if self._policy.try_start(scan, time.monotonic()) else self._enqueue(scan)
+            self.outcomes["immediate"] += started is None
+        if started is not None:
+            self._wait(running, scan, started, is_urgent)
         running.slot = _Slot(self, scan)
 
     def resume(self, scan: Scan) -> None:
@@ -80,12 +81,12 @@ class Scheduler:
             self._is_ticking = False
             self._dispatch()
 
-    def _enqueue(self, scan: Scan) -> threading.Event | None:
-        """Queue a scan, and return the event to wait for, or None if it has started. A full queue raises 53000."""
-        event = self._waiters[scan] = threading.Event()
+    def _enqueue(self, scan: Scan) -> Signal | None:
+        """Queue a scan, and return the signal to wait for, or None if it has started. A full queue raises 53000."""
+        started = self._waiters[scan] = Signal()
         self._policy.enqueue(scan)
         self._dispatch()
-        if event.is_set():
+        if started.is_set:
             return None
         if len(self._waiters) > MAX_QUEUED or self._policy.queued[scan.role] > MAX_QUEUED_PER_ROLE:
             self._withdraw(scan)
@@ -97,16 +98,14 @@ class Scheduler:
                 hint="Retry later, or use fewer connections. SHOW SESSIONS lists the running and queued statements.",
                 retryable=True,
             )
-        return event
+        return started
 
-    def _wait(
-        self, running: Running, scan: Scan, event: threading.Event, is_urgent: Callable[[], bool]
-    ) -> None:
+    def _wait(self, running: Running, scan: Scan, started: Signal, is_urgent: Callable[[], bool]) -> None:
         """Block until a queued scan starts, or start it early if it becomes urgent. Raises QueryCanceledError."""
         began_s, outcome = time.monotonic(), "canceled"
         try:
-            with running.queued(event.set):
-                while not is_urgent() and not event.wait(_RECHECK_S):
+            with running.queued(started.set):
+                while not is_urgent() and not started.wait(_RECHECK_S):
                     if not self._is_ticking:
                         self.expire()
                 running.check()
