@@ -12,7 +12,7 @@ from .names import name_at
 from .reader import Reader
 from .text_cache import cached_by_text
 
-_ENDS_WHERE = frozenset(
+ENDS_WHERE = frozenset(
     {
         "GROUP",
         "HAVING",
@@ -72,7 +72,7 @@ def scanned_tables(sql: str) -> tuple[ScannedTable, ...]:
     found = []
     for first in _from_clauses(reader) if _SEES_OTHER_ROWS.isdisjoint(words) else ():
         depth = reader.depths[first]
-        for at in range(first, _next_keyword(reader, first + 1, depth, {"WHERE", "SELECT", *_ENDS_WHERE})):
+        for at in range(first, _next_keyword(reader, first + 1, depth, {"WHERE", "SELECT", *ENDS_WHERE})):
             is_before_table = at == first or reader.word(at) == "JOIN" or reader.symbol(at) == ","
             named = (
                 name_at(reader.lexemes, at + 1) if is_before_table and reader.depths[at] == depth else None
@@ -88,7 +88,7 @@ def scanned_tables(sql: str) -> tuple[ScannedTable, ...]:
                 "ON",
                 "USING",
                 "SELECT",
-                *_ENDS_WHERE,
+                *ENDS_WHERE,
             )
             found.append(
                 ScannedTable(name, reader.lexemes[at + 1].start, reader.lexemes[after - 1].end, has_alias)
@@ -149,11 +149,11 @@ def _filtered_table_at(reader: Reader, at: int) -> FilteredTable | None:
     after, depth = after + is_projected, depth - is_projected
     alias, after = _alias(reader, after)
     is_joined = reader.word(after) in _JOINS or reader.symbol(after) == ","
-    where = _next_keyword(reader, after, depth, {"WHERE", *_ENDS_WHERE}) if is_joined else after
+    where = _next_keyword(reader, after, depth, {"WHERE", *ENDS_WHERE}) if is_joined else after
     if reader.word(where) != "WHERE" or (is_projected and not alias):
         return None
     qualifiers = [fold(alias or name[-1])] + [""] * (not is_joined)
-    equal = equalities(reader, where + 1, _next_keyword(reader, where, depth, _ENDS_WHERE), qualifiers)
+    equal = equalities(reader, where + 1, _next_keyword(reader, where, depth, ENDS_WHERE), qualifiers)
     if is_projected:  # Any other name is an alias, or a column of an outer query.
         equal = {column: values for column, values in equal.items() if column in projected}
     return FilteredTable(name, start, end, bool(alias) and not is_projected, equal) if equal else None

@@ -34,12 +34,38 @@ _QUERY = "SELECT unnest($1) AS id, CAST(unnest($2) AS VARCHAR) AS text, unnest($
     ],
     ids=str,
 )
-def test_values_keep_their_text(values):
-    parameters = [list(range(len(values))), values]
-    query, rows = unnested_arrays(_QUERY, parameters)
+@pytest.mark.parametrize("sql", [_QUERY, f"FROM ({_QUERY})"], ids=["subqueries", "one scan"])
+def test_values_keep_their_text(values, sql):
+    _compare(sql, [list(range(len(values))), values])
+
+
+def _compare(sql, parameters):
+    """Check that the rewritten query has DuckDB's rows, and return how often it scans the arrays."""
+    query, rows = unnested_arrays(sql, parameters)
     with closing(duckdb.connect()) as connection:
         connection.register("rows handed in", rows)
-        assert connection.execute(query).fetchall() == connection.execute(_QUERY, parameters).fetchall()
+        assert connection.execute(query).fetchall() == connection.execute(sql, parameters).fetchall()
+    return query.count("rows handed in")
+
+
+@pytest.mark.parametrize(
+    ("sql", "scans"),
+    [
+        ("SELECT a + 1, b FROM (SELECT unnest($1::INT[]), unnest(CAST($2 AS TEXT[]))) AS s(a, b)", 1),
+        ("FROM (SELECT unnest($1) AS p2, p2 + 1, upper(unnest($2)), 7 -- a comment\n)", 1),
+        ("FROM (SELECT DISTINCT unnest($1) > 0, unnest($2) IS NULL) ORDER BY ALL", 1),
+        ("FROM (SELECT unnest($1), unnest($2) LIMIT 2)", 2),
+        ("FROM (SELECT unnest($1), unnest($2) WHERE false)", 2),
+        ("FROM (SELECT unnest($1), unnest($2), * FROM range(2)) ORDER BY ALL", 2),
+        ("FROM (SELECT unnest($1), unnest($2) UNION ALL SELECT 0, 'z') ORDER BY ALL", 2),
+        ("FROM (SELECT unnest($1)), (SELECT unnest($2)) ORDER BY ALL", 2),
+        ("FROM (SELECT unnest($1), (SELECT max(b) FROM (SELECT unnest($2) AS b)))", 2),
+        ("FROM (FROM range(2) SELECT unnest($1), unnest($2)) ORDER BY ALL", 2),
+        ("FROM unnest($1) AS a, unnest($2) AS b ORDER BY ALL", 2),
+    ],
+)
+def test_only_a_select_list_without_clauses_reads_all_arrays_in_one_scan(sql, scans):
+    assert _compare(sql, [[1, 2, 3], ["a", None]]) == scans
 
 
 @pytest.mark.parametrize(
