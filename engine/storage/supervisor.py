@@ -87,8 +87,9 @@ class Supervisor:
                 self._attempt_error = self._attempt_error or cause
             if self.cause is not None:
                 return
-            self.cause = self.last_cause = cause
-            self.generation += 1
+            # Freeing the previous cause can release the GIL, so it must not come between the other two changes.
+            self.last_cause = cause
+            self.cause, self.generation = cause, self.generation + 1
             if self.restart is None:
                 self._fail_permanently(cause)
             elif not self._closing.is_set():
