@@ -67,10 +67,10 @@ class Loop:
 
 
 @contextmanager
-def running(loops: Sequence[Loop]) -> Iterator[None]:
+def running(loops: Sequence[Loop], thread_name: str = "") -> Iterator[None]:
     """Run each loop in a thread during the block. An exception in a loop is raised afterwards."""
     is_over = threading.Event()
-    with ThreadPoolExecutor(len(loops)) as pool:
+    with ThreadPoolExecutor(len(loops), thread_name) as pool:
         threads = [pool.submit(loop.run, is_over) for loop in loops]
         try:
             yield

@@ -36,6 +36,8 @@ def import_chdb():
 class ClickHouse:
     """This `Database` runs until `stack` closes its first session. `settings` begin with the table's engine."""
 
+    is_embedded = True
+
     def __init__(self, stack, folder, settings):
         self._folder = folder
         self._engine, *self._session_settings = settings

@@ -17,6 +17,7 @@ from .contestants import CLICKHOUSE_SETTINGS, CONTESTANTS, MODEL, Dsn, choose, s
 from .orders import PRODUCERS, Orders
 from .panels import MIXES
 from .phases import PHASES, Schedule, measure
+from .profiles import check_perf
 from .servers import SCHEMA
 from .traffic import Script
 from .variants import VARIANTS
@@ -76,8 +77,9 @@ class _Commands(click.Group):
 @click.option(
     "--load-once", is_flag=True, help="Let a contestant's runs share a load, instead of taking turns."
 )
+@click.option("--profile", is_flag=True, help="Account for the processors' time, with Linux's perf.")
 @_setup
-def live(bench, contestants, dsn, variants, phases, rows, rate, seconds, load_once, setup):
+def live(bench, contestants, dsn, variants, phases, rows, rate, seconds, load_once, profile, setup):
     """Measure eight dashboards on the orders of 2,000 tenants, by default on clickhouse and a server.
 
     The stages are `quiet`; `live`, while two producers upsert batches of 500 rows (70 % new, 25 % recent, 5 % of any
@@ -95,6 +97,8 @@ def live(bench, contestants, dsn, variants, phases, rows, rate, seconds, load_on
         raise click.UsageError(
             "clickhouse and the model have no writer stage: try --contestants postgresql,server"
         )
+    if profile:
+        check_perf()
     loads, scripts = {}, {}
     for one in chosen:
         for name in ["plain"] if one.is_peer else variants:
@@ -114,7 +118,14 @@ def live(bench, contestants, dsn, variants, phases, rows, rate, seconds, load_on
                     database.reset(orders)
                 with variant.applied(database):
                     inserted = measure(
-                        bench, label, database, orders, scripts[orders], schedule, variant.reader
+                        bench,
+                        label,
+                        database,
+                        orders,
+                        scripts[orders],
+                        schedule,
+                        variant.reader,
+                        profiles=profile,
                     )
 
 

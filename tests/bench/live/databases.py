@@ -14,6 +14,9 @@ Client = Callable[..., list[tuple]]
 
 
 class Database(Protocol):
+    is_embedded: bool
+    """This is true if the database runs in the process of its clients."""
+
     def load(self, orders: Orders, folder: Path) -> None:
         """Create, fill and sort the table. All contestants share the files in `folder`."""
 

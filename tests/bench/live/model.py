@@ -20,6 +20,7 @@ from tests.bench.harness.meters import Loop, running
 
 from .orders import INSERT, ON_CONFLICT, plain_duckdb
 from .panels import ONE_TENANT
+from .profiles import FLUSHER
 
 _SHARDS, _FLUSH_PAUSE_S, _ABSENT = 4, 2, -1
 _ALL_SHARDS = " UNION ALL ".join(f"FROM s{shard}.orders" for shard in range(_SHARDS))
@@ -38,6 +39,8 @@ class _Version:
 class Model:
     """This `Database` runs until `stack` closes."""
 
+    is_embedded = True
+
     def __init__(self, stack, folder):
         self._stack, self._connection = stack, stack.enter_context(plain_duckdb())
         self._connection.execute("SET max_vacuum_tasks = 0; SET checkpoint_threshold = '100GB'")
@@ -50,7 +53,7 @@ class Model:
     def load(self, orders, folder):
         self.reset(orders)
         flush = functools.partial(self._flush, self._connection.cursor())
-        self._stack.enter_context(running([Loop(flush, pause_s=_FLUSH_PAUSE_S)]))
+        self._stack.enter_context(running([Loop(flush, pause_s=_FLUSH_PAUSE_S)], FLUSHER))
 
     def reset(self, orders):
         with self._flushing:

@@ -7,13 +7,14 @@ import random
 import time
 import uuid
 from collections.abc import Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from dataclasses import dataclass
 
 from tests.bench.harness.meters import Loop, running, watching_processors
 
 from .orders import INSERT, NEW_ROWS
 from .panels import COUNT, MIXES
+from .profiles import profiled
 from .traffic import CLIENTS, producing, read, record_calls, recorder
 
 PHASES = [f"{stage}.{mix}" for stage in ("quiet", "live", "aged", "writer") for mix in MIXES]
@@ -44,11 +45,13 @@ class Schedule:
         return [phase for phase in self.phases if phase.startswith(f"{stage}.")]
 
 
-def measure(bench, contestant, database, orders, script, schedule, reader) -> int:
+def measure(bench, contestant, database, orders, script, schedule, reader, *, profiles) -> int:
     """Run the phases on a loaded table, check its row count, and return the number of inserted rows."""
 
     def run(phase, seconds):
-        with watching_processors(record := recorder(bench, contestant, phase)):
+        record = recorder(bench, contestant, phase)
+        profile = profiled(record, lambda: len(latencies_s), is_embedded=database.is_embedded)
+        with profile if profiles else nullcontext(), watching_processors(record):
             latencies_s, took_s = read(clients, MIXES[phase.partition(".")[2]].draw, seconds)
             record_calls(record, latencies_s, took_s)
         return took_s

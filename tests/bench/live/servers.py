@@ -29,6 +29,8 @@ def _execute(connection, sql, parameters=None):
 class _Server:
     """Sessions go to the `targets` in turn, and begin with the statements in `setup`."""
 
+    is_embedded = False
+
     def __init__(self, targets, setup):
         self._targets, self._setup = targets, setup
         self._turns = itertools.cycle(targets)
