@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -20,11 +20,12 @@ from ..catalog.objects import SCHEMA
 from ..errors import DataError, Error, OperationalError, ProgrammingError
 from ..gateway.schema.user_types import inline_user_types
 from ..gateway.services.sessions import Client
+from ..gateway.shards.names import user_table
 from ..parser.sort_keys import SortKey, sort_clause
 from ..types import Column, quote_identifier, quote_string
 from .costs import note_fold
 from .delta_merge import DELTA_ID, DeltaMerge
-from .storage import CoreStorage, full_name, incremental_views, stored_tables
+from .storage import CoreStorage, StoredView, full_name, incremental_views, stored_tables
 
 if TYPE_CHECKING:
     from ..catalog.objects import Table
@@ -44,22 +45,46 @@ _UNREAD_DELTAS = 100_000
 def maintain(gateway: Gateway, session: PrimarySession, key: Key, *, may_defer: bool = False) -> int:
     """Fold an incremental view's pending deltas into its stored rows, and build its missing tables.
 
-    Return the number of deltas removed. With `may_defer`, a few deltas are left while more keep arriving.
+    Return the number of deltas removed. With `may_defer`, a few deltas are left while more keep arriving. If another
+    session builds the view meanwhile, or DDL makes its tables obsolete, this starts again.
     """
+    views = incremental_views(gateway)
+    while True:
+        before = views.get(key)
+        try:
+            return _fold_and_build(gateway, session, key, may_defer=may_defer)
+        except ProgrammingError:
+            _wait_for_schema_changes(gateway, session, views.get(key))
+            if _states(views.get(key)) == _states(before):
+                raise
+
+
+def _states(view: StoredView) -> list[tuple[str, int | None]]:
+    """Return the names that are due for a view's state tables, with the versions of those that exist."""
+    return [(storage.state, storage.version) for storage in view.cores]
+
+
+def _wait_for_schema_changes(gateway: Gateway, session: PrimarySession, view: StoredView) -> None:
+    """Wait until the catalog has all DDL on a view's tables that a replication group may have applied already.
+
+    A session in a group does not wait for that. A query here does, and completes the DDL if it was interrupted.
+    """
+    for storage in view.cores:
+        for key in (*storage.deltas, (SCHEMA, storage.unfinished)):
+            if (distributed := gateway.catalog.grouped.get(key)) is not None and distributed.change:
+                with suppress(ProgrammingError):  # The DDL may rename the table.
+                    session.execute(f"FROM {user_table(distributed.table)} LIMIT 0").close()
+
+
+def _fold_and_build(gateway: Gateway, session: PrimarySession, key: Key, *, may_defer: bool) -> int:
+    """Make one attempt at `maintain`."""
     views = incremental_views(gateway)
     count = sum(
         _at_each_site(gateway, session, storage, partial(_fold_pending, gateway, storage, may_defer))
         for storage in views.get(key).cores
         if storage.version is not None
     )
-    for slot in [storage.slot for storage in views.get(key).cores]:
-        try:
-            count += _build(gateway, session, key, slot)
-        except ProgrammingError:
-            # Otherwise another session has built it in the meantime.
-            if _unbuilt_storage(gateway, key, slot) is not None:
-                raise
-    return count
+    return count + sum(_build(gateway, session, key, storage.slot) for storage in views.get(key).cores)
 
 
 def _at_each_site(

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
+from functools import partial
 
 import pytest
 
+from duckraft.engine import crashpoints
 from duckraft.engine.catalog.objects import SCHEMA
+from duckraft.engine.cluster.distributed.ddl import schema_changes
 from duckraft.engine.commands import jobs
 from duckraft.engine.database import Database
-from duckraft.engine.errors import Error, ProgrammingError
+from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.restore import restore
 from duckraft.engine.views import maintenance, storage
 from duckraft.engine.views.definition import Core
@@ -249,6 +253,64 @@ def test_a_second_builder_leaves_the_deltas_to_the_state_of_the_first(database, 
 
     monkeypatch.setattr(maintenance, "_create", overtaken)
     maintenance.maintain(database.gateway, database.session(), ("main", "m"))
+    assert_current(session, "m", TOTALS)
+
+
+@pytest.mark.slow
+@pytest.mark.sql("distributed")
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_a_refresh_meets_a_build_whose_last_step_has_reached_only_one_group(
+    database, monkeypatch, is_interrupted
+):
+    monkeypatch.setattr(jobs, "_MAINTENANCE_S", 60)
+    sql, session = "SELECT id, sum(v) AS total FROM t GROUP BY id", database.session()
+    rows(
+        session,
+        "CREATE TABLE t SHARD BY HASH (id) AS SELECT range::INT AS id, range::INT AS v FROM range(20)",
+    )
+    create(session, "m", sql)
+    rows(session, "SET view_rewrite = off", "ALTER TABLE t ALTER v TYPE BIGINT")
+    refresh, refreshes, is_waiting = (
+        partial(rows, session, "REFRESH MATERIALIZED VIEW m"),
+        [],
+        threading.Event(),
+    )
+    finish = schema_changes.finish
+
+    def reach(point):
+        if point == "ddl-forwarded":
+            monkeypatch.setattr(crashpoints, "reach", lambda _: None)
+            if is_interrupted:
+                raise OperationalError("interrupted")
+            monkeypatch.setattr(schema_changes, "finish", lambda context: is_waiting.set() or finish(context))
+            refreshes.append(pool.submit(refresh))
+            until(lambda: is_waiting.is_set() or refreshes[0].done())
+
+    monkeypatch.setattr(crashpoints, "reach", reach)
+    with ThreadPoolExecutor(1) as pool:
+        with pytest.raises(OperationalError, match="interrupted") if is_interrupted else nullcontext():
+            maintenance.maintain(database.gateway, database.session(), ("main", "m"))
+        (pool.submit(refresh) if is_interrupted else refreshes[0]).result()
+    assert_current(session, "m", sql)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("step", ["fold", "build"])
+def test_a_refresh_starts_again_if_ddl_has_made_its_tables_obsolete(database, monkeypatch, step):
+    monkeypatch.setattr(jobs, "_MAINTENANCE_S", 60)
+    session, other, fold = fill(database.session()), database.session(), maintenance._fold
+    change = "DELETE FROM t WHERE id < 5" if step == "fold" else "ALTER TABLE t ALTER k TYPE BIGINT"
+    rows(session, "SET view_rewrite = off", change)
+
+    def overtaken(*arguments, **options):
+        monkeypatch.setattr(maintenance, "_fold", fold)
+        rows(other, "ALTER TABLE t ALTER v TYPE BIGINT")
+        maintenance.drop(other, maintenance.obsolete_tables(database.gateway))
+        return fold(*arguments, **options)
+
+    monkeypatch.setattr(maintenance, "_fold", overtaken)
+    rows(session, "REFRESH MATERIALIZED VIEW m")
+    assert maintenance._fold is fold
     assert_current(session, "m", TOTALS)
 
 
