@@ -104,6 +104,7 @@ def test_secrets_are_masked(sql: str, shown: str) -> None:
         "CALL enable_logging('QueryLog')",
         "ALTER ALERT a WHEN (FROM t SELECT 'x' = b) FOR '5min' LEVEL INFO MESSAGE 'text'",
         "KILL SESSION 's7'",
+        "REFRESH MATERIALIZED VIEW CONCURRENTLY totals",
         r"\i 'file.sql'",
         'CREATE REPLICATION GROUP g1 ON NODES (n1, "n 2")',
     ],
