@@ -295,6 +295,7 @@ def test_a_refresh_meets_a_build_whose_last_step_has_reached_only_one_group(
 
 
 @pytest.mark.slow
+@pytest.mark.sql
 @pytest.mark.parametrize("step", ["fold", "build"])
 def test_a_refresh_starts_again_if_ddl_has_made_its_tables_obsolete(database, monkeypatch, step):
     monkeypatch.setattr(jobs, "_MAINTENANCE_S", 60)
