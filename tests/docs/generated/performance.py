@@ -1,4 +1,4 @@
-"""The tables of the README and of performance.md are generated from the reports in docs/benchmarks/.
+"""The measured tables of the README and of the manual are generated from the reports in docs/benchmarks/.
 
 Each stands between the comments `<!-- generated: NAME -->` and `<!-- end -->`, where NAME is a key of `_BLOCKS`.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 
-from .reports import NAMES, Report
+from .reports import NAMES, Report, rounded
 
 _BLOCK = re.compile(r"(<!-- generated: ([\w ]+) -->\n).*?(<!-- end -->)", re.DOTALL)
 _LIVE_CONTESTANTS = ("server", "groups", "ClickHouse", "PostgreSQL")
@@ -32,6 +32,18 @@ _FORMS = {
     "transaction": "a transaction of four small batches",
     "insert_one": "`INSERT` of one row",
     "update_one": "`UPDATE` of one random row",
+}
+_PROFILED_PHASES = ("quiet.any", "live.any", "live.busy", "live.all")
+_PROFILE_ROWS = {
+    "query engine": "DuckDB",
+    "allocator and C library": "allocator and C library",
+    "Arrow and NumPy": "Arrow and NumPy",
+    "kernel": "kernel",
+    "Python": "Python",
+    "flushes and compaction": "flushes and compaction",
+    "clients": "the clients' process",
+    "idle": "idle",
+    "total": "total",
 }
 
 
@@ -113,4 +125,19 @@ def _changes() -> list[str]:
     return [*_table(["Rows a second", "duckraft", "PostgreSQL", "Ratio"], rows), *changes.setup(), ""]
 
 
-_BLOCKS = {"headline": _headline, "live": _live, "changes": _changes}
+def _profile() -> list[str]:
+    profile = Report("profile")
+    columns = [(phase, one) for phase in _PROFILED_PHASES for one in ("server", "model")]
+    return _table(
+        ["Milliseconds for each query", *(f"`{phase}`, {one}" for phase, one in columns)],
+        (
+            [
+                title,
+                *(rounded(profile.figure(f"{phase}: time, {name}", one).median) for phase, one in columns),
+            ]
+            for name, title in _PROFILE_ROWS.items()
+        ),
+    )
+
+
+_BLOCKS = {"headline": _headline, "live": _live, "changes": _changes, "profile": _profile}

@@ -1,4 +1,4 @@
-"""The figures of the README and of performance.md, and the chart, are those of the reports in docs/benchmarks/."""
+"""The figures of the README and of the manual, and the chart, are those of the reports in docs/benchmarks/."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from .reports import Report, rounded
 from .test_generated_docs import DOCS, check
 
 
-@pytest.mark.parametrize("name", ["../README.md", "performance.md"])
+@pytest.mark.parametrize("name", ["../README.md", "performance.md", "architecture.md"])
 def test_a_page_has_the_measured_figures(name):
     page = (DOCS / name).read_text()
     assert "<!-- generated: " in page
