@@ -70,7 +70,8 @@ def _wait_for_schema_changes(gateway: Gateway, session: PrimarySession, view: St
     A session in a group does not wait for that. A query here does, and completes the DDL if it was interrupted.
     """
     for storage in view.cores:
-        for key in (*storage.deltas, (SCHEMA, storage.unfinished)):
+        base_tables = [source.table.key for source in storage.core.sources]
+        for key in (*base_tables, (SCHEMA, storage.unfinished)):
             if (distributed := gateway.catalog.grouped.get(key)) is not None and distributed.change:
                 with suppress(ProgrammingError):  # The DDL may rename the table.
                     session.execute(f"FROM {user_table(distributed.table)} LIMIT 0").close()

@@ -2,6 +2,7 @@
 
 Linux's `perf` samples every processor. A sample counts for the job of its thread or, in the threads that run
 statements, for the library that was executing. The machine must be otherwise idle, since other programs count too.
+A library that is not listed here counts as Python.
 """
 
 from __future__ import annotations
